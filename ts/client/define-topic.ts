@@ -1,8 +1,10 @@
 import { InvalidArgumentError, ProtocolError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
+import { originOf } from '../message/origin.js'
 import { checkPropertyText } from '../message/properties.js'
-import { asDeserializer, asSerializer, isStandardSchema, valueOf } from '../message/schema.js'
+import { asDeserializer, asSerializer, isStandardSchema, parsedWith, valueOf } from '../message/schema.js'
 import { jsonSerializer } from '../message/serializer.js'
+import { holdsFailedMessages } from '../message/topics.js'
 import type { Codec, InputsOf, TopicDefinition, TopicSchema, TopicSchemas, ValuesOf } from '../message/typed-topic.js'
 import { isOneTag, unknownTag } from '../message/typed-topic.js'
 import { isPlainObject } from '../realm.js'
@@ -46,15 +48,17 @@ export function defineTopic(name: string, ...given: unknown[]): TopicDefinition 
     const schema = schemas.of(message.tags)
     if (schema === undefined) throw new ProtocolError(unknownTag(definition, message.tags))
     const value = valueOf(schema, message)
+    parsedWith.set(message, schema)
     return Object.defineProperty(message, 'value', { value, writable: true, enumerable: true, configurable: true })
   }
 
   function matches(message: MessageExt, tag?: string): boolean {
     if (tag !== undefined && schemas.of(tag) === undefined) throw new InvalidArgumentError(unknownTag(definition, tag))
-    if (message.topic !== name) return false
+    if (message.topic !== name && !hasFailedIn(name, message)) return false
     const { tags } = message
-    if (schemas.of(tags) === undefined || (tag !== undefined && tag !== tags)) return false
-    if (!('value' in message)) read(message)
+    const schema = schemas.of(tags)
+    if (schema === undefined || (tag !== undefined && tag !== tags)) return false
+    if (parsedWith.get(message) !== schema) read(message)
     return true
   }
 
@@ -67,6 +71,14 @@ export function defineTopic(name: string, ...given: unknown[]): TopicDefinition 
     toString: () => name
   }) as TopicDefinition
   return definition
+}
+
+/** Whether it is a dead letter or a stored retry of this topic. */
+function hasFailedIn(name: string, message: MessageExt): boolean {
+  if (!holdsFailedMessages(message.topic)) return false
+  const origin = originOf(message)
+  // The origin includes the namespace, which a definition does not know.
+  return origin === name || origin?.endsWith(`%${name}`) === true
 }
 
 function parseSchemas(name: string, given: unknown): TopicSchemas {
@@ -100,5 +112,9 @@ function parseSchema(what: string, given: unknown): Codec {
         `deserialize like jsonSerializer(), not ${quoted(given)}`
     )
   }
-  return { serialize: serializer.serialize.bind(serializer), deserialize: deserializer.deserialize.bind(deserializer) }
+  return {
+    isDefined: true,
+    serialize: serializer.serialize.bind(serializer),
+    deserialize: deserializer.deserialize.bind(deserializer)
+  }
 }

@@ -13,7 +13,7 @@ import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkTopic } from '../client/validators.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
-import type { TopicDefinition } from '../message/typed-topic.js'
+import type { AnyTopic, NameOr } from '../message/typed-topic.js'
 import { nameOf } from '../message/typed-topic.js'
 import type { PushConsumerConfig } from './config/options.js'
 import { GroupConsumer } from './member/group-consumer.js'
@@ -41,8 +41,8 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    *
    * @throws RouteError if there are none
    */
-  async fetchSubscribeMessageQueues(
-    topic: string | TopicDefinition,
+  async fetchSubscribeMessageQueues<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     options: { signal?: AbortSignal } = {}
   ): Promise<MessageQueue[]> {
     checkTopic(nameOf(topic))
@@ -77,8 +77,8 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    * @param msgId its `msgId` or `offsetMsgId`
    * @throws as {@link maxOffset}
    */
-  async viewMessage(
-    topic: string | TopicDefinition,
+  async viewMessage<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     msgId: string,
     options: { signal?: AbortSignal } = {}
   ): Promise<MessageExt | undefined> {
@@ -97,8 +97,8 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    *
    * @throws as {@link maxOffset}
    */
-  async queryMessage(
-    topic: string | TopicDefinition,
+  async queryMessage<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     key: string,
     options: QueryMessageOptions = {}
   ): Promise<MessageExt[]> {

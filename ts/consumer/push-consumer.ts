@@ -25,13 +25,13 @@ import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResu
 import { SUB_ALL } from './subscription/subscription.js'
 import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurrently } from './listener/types.js'
 import { deadLetterTopicOf } from '../message/topics.js'
-import type { ByTopic, TagOf, TopicDefinition, TopicMessage } from '../message/typed-topic.js'
+import type { AnyTopic, ByTopic, NameOr, TagOf, TopicDefinition, TopicMessage } from '../message/typed-topic.js'
 import { isDefinition, nameOf } from '../message/typed-topic.js'
 import type { CheckedResult } from './listener/results.js'
-import type { TagFilter } from './subscription/defined-topics.js'
+import type { FilterOf, TagFilter } from './subscription/defined-topics.js'
 import { subscriptionOf } from './subscription/defined-topics.js'
 import type { FallbackMessage, HandledMessage, HandlersOf, PartialOption } from './listener/topic-handlers.js'
-import { checkNoSchemas, coverTopic } from './listener/topic-handlers.js'
+import { coverTopic, typedHandlers } from './listener/topic-handlers.js'
 
 type Expression = string | null | MessageSelector | undefined
 type Handler<Value, Context, Result, Status> = ((message: Received<Value>, context: Context) => Result) &
@@ -45,7 +45,7 @@ type Orderly<Value, Result> = Handler<Value, ConsumeOrderlyContext, Result, Orde
 type Overridable<Inferred, Type> = 0 extends 1 & Inferred ? never : Type
 
 /** The arguments of the overload for a definition that a call resembles. The first branch serves only to infer them. */
-type Resembled<Topic extends TopicDefinition, Keys extends string, Second, Third, Fourth> = [Topic] extends [never]
+type Resembled<Topic extends AnyTopic, Keys extends string, Second, Third, Fourth> = [Topic] extends [never]
   ? [Topic, (Second | { [Key in Keys]: unknown })?, Third?, Fourth?]
   : [Second] extends [TagFilter<string>]
     ? [
@@ -69,7 +69,7 @@ type Resembled<Topic extends TopicDefinition, Keys extends string, Second, Third
           >,
           options?: PartialOption & Partial<OrderlyOptions<FallbackMessage<Topic>>>
         ]
-type SelectedTag<Topic extends TopicDefinition, Filter> = Filter extends TagOf<Topic> ? Filter : TagOf<Topic>
+type SelectedTag<Topic extends AnyTopic, Filter> = Filter extends TagOf<Topic> ? Filter : TagOf<Topic>
 
 /**
  * Receives messages as a member of a consumer group, and passes them to a listener
@@ -218,16 +218,16 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @throws InvalidArgumentError if a handler is missing or invalid, or the definition does not have its tag
    * @throws ConfigError if an option is invalid, or the consumer is running and the handlers are of another kind
    */
-  subscribe<Topic extends TopicDefinition, Keys extends TagOf<Topic> | '*'>(
+  subscribe<Topic extends AnyTopic, Keys extends TagOf<Topic> | '*'>(
     topic: Topic,
     handlers: Overridable<Topic, HandlersOf<Topic, Keys, false, ConsumeConcurrentlyContext>>
   ): void
-  subscribe<Topic extends TopicDefinition, Keys extends TagOf<Topic> | '*', IsPartial extends boolean = false>(
+  subscribe<Topic extends AnyTopic, Keys extends TagOf<Topic> | '*', IsPartial extends boolean = false>(
     topic: Topic,
     handlers: Overridable<Topic, HandlersOf<Topic, Keys, IsPartial, ConsumeConcurrentlyContext>>,
     options: Overridable<Topic, PartialOption<IsPartial> & { readonly orderly?: undefined }>
   ): void
-  subscribe<Topic extends TopicDefinition, Keys extends TagOf<Topic> | '*', IsPartial extends boolean = false>(
+  subscribe<Topic extends AnyTopic, Keys extends TagOf<Topic> | '*', IsPartial extends boolean = false>(
     topic: Topic,
     handlers: Overridable<Topic, HandlersOf<Topic, Keys, IsPartial, ConsumeOrderlyContext>>,
     options: Overridable<Topic, PartialOption<IsPartial> & OrderlyOptions<HandledMessage<Topic, Keys, Keys>>>
@@ -242,13 +242,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    *
    * @throws InvalidArgumentError if the handler is invalid, or the definition does not have a tag of the filter
    */
-  subscribe<Topic extends TopicDefinition>(topic: Topic, filter?: Overridable<Topic, TagFilter<TagOf<Topic>>>): void
-  subscribe<Topic extends TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
+  // The other consumers have exactly this signature, or a union of consumers could not be called.
+  subscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void
+  subscribe<Topic extends AnyTopic, Tag extends TagOf<Topic> = TagOf<Topic>>(
     topic: Topic,
     filter: Overridable<Topic, TagFilter<Tag>>,
     handler: Overridable<Topic, (message: TopicMessage<Topic, Tag>, context: ConsumeConcurrentlyContext) => unknown>
   ): void
-  subscribe<Topic extends TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
+  subscribe<Topic extends AnyTopic, Tag extends TagOf<Topic> = TagOf<Topic>>(
     topic: Topic,
     filter: Overridable<Topic, TagFilter<Tag>>,
     handler: Overridable<Topic, (message: TopicMessage<Topic, Tag>, context: ConsumeOrderlyContext) => unknown>,
@@ -259,7 +260,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   // resembles.
   subscribe<
     const Result,
-    Topic extends TopicDefinition = TopicDefinition,
+    Topic extends AnyTopic = AnyTopic,
     Keys extends string = never,
     const Second = unknown,
     const Third = unknown,
@@ -308,12 +309,12 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     options: OrderlyOptions<never> | undefined,
     hasFallback = false
   ): void {
-    if (isDefinition(topic)) checkNoSchemas(topic, handlers)
     const subscription = subscriptionOf(this.#config, topic, expression)
     const name = withoutNamespace(this.#config.namespace, subscription.topic)
     // After `unsubscribe()` a handler only stays for late retries.
     const wasSubscribed = this.#membership.subscriptions.has(subscription.topic)
-    const isReplaced = this.#listeners.setHandlers(name, handlers, options)
+    const bound = handlers && isDefinition(topic) ? typedHandlers(topic, handlers, subscription.tagsSet) : handlers
+    const isReplaced = this.#listeners.setHandlers(name, bound, options)
     this.#listeners.definitions.set(topic, this.#config.namespace, hasFallback)
     this.#membership.subscribe(subscription)
     if (!wasSubscribed || !isReplaced) return
@@ -324,7 +325,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /** Ends the subscription to a topic. */
-  unsubscribe(topic: string | TopicDefinition): void {
+  unsubscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>): void {
     this.#membership.unsubscribe(nameOf(topic))
   }
 

@@ -46,9 +46,25 @@ export function asDeserializer(given: unknown): Deserializer<unknown> | undefine
   return isStandardSchema(given) ? schemaSerializer(given) : undefined
 }
 
+/** Takes the place of a schema for messages that have none, and says why. */
+export class Refusal {
+  readonly reasonOf: (message: MessageExt) => string
+
+  constructor(reasonOf: (message: MessageExt) => string) {
+    this.reasonOf = reasonOf
+  }
+}
+
+/** What gives a message its `value`. */
+export type Parser = Deserializer<unknown> | Refusal
+
+/** The schema of a topic or a handler that made a message's `value`. A consumer's deserializer is not recorded. */
+export const parsedWith = new WeakMap<MessageExt, Parser>()
+
 /** Deserializes a message. @throws ProtocolError that identifies the message and the cause */
-export function valueOf(deserializer: Deserializer<unknown>, message: MessageExt): unknown {
+export function valueOf(deserializer: Parser, message: MessageExt): unknown {
   try {
+    if (deserializer instanceof Refusal) throw new ProtocolError(deserializer.reasonOf(message))
     // Not `message.body`, whose copy would stay while the message waits.
     return deserializer.deserialize(withoutNeighbours(message.bodyView), message.topic)
   } catch (error) {
@@ -76,11 +92,33 @@ export function schemaSerializer({
     serialize(value, topic) {
       const text = json.serialize(value, topic) as string
       // Validates what consumers will see: JSON turns a Date into a string, and NaN into null.
-      parse(text)
+      try {
+        parse(text)
+      } catch (error) {
+        throw error instanceof ProtocolError && accepts(schema, value) ? changedByJson(error) : error
+      }
       return text
     },
     deserialize: body => parse(body.toString())
   }
+}
+
+function accepts(schema: StandardSchema<unknown>['~standard'], value: unknown): boolean {
+  try {
+    const result = schema.validate(value)
+    if (!isPromise(result)) return result.issues === undefined
+    result.catch(() => undefined)
+  } catch {
+    // A transform may expect the JSON form.
+  }
+  return false
+}
+
+function changedByJson({ message }: Error): Error {
+  return new ProtocolError(
+    `${message}; the body fits the schema, but it travels as JSON, in which a Date is a string: use a schema that ` +
+      'accepts the JSON form, such as z.coerce.date()'
+  )
 }
 
 /** `items.0.price: Required` */

@@ -6,6 +6,7 @@ import type { MessageInit } from './message.js'
 import { Message } from './message.js'
 import type { MessageExt } from './message-ext.js'
 import type { StandardSchema } from './schema.js'
+import { parsedWith } from './schema.js'
 import type { Deserializer, Serializer } from './serializer.js'
 import { serialize } from './serializer.js'
 
@@ -16,7 +17,7 @@ import { serialize } from './serializer.js'
 export type TopicSchema = StandardSchema<unknown> | (Serializer<never> & Deserializer<unknown>)
 
 /** A checked {@link TopicSchema}. */
-export type Codec = Serializer<unknown> & Deserializer<unknown>
+export type Codec = Serializer<unknown> & Deserializer<unknown> & { readonly isDefined: true }
 
 /** The schemas of a topic. Other copies of this package read it too, so its shape must stay. */
 export interface TopicSchemas {
@@ -27,21 +28,28 @@ export interface TopicSchemas {
 }
 
 /**
- * A topic with the types of its messages; see {@link defineTopic}.
- *
- * @typeParam Inputs what is sent, by tag. A topic with one schema has the key `'*'`
- * @typeParam Values what is received, by tag
+ * The constraint of the type parameter `Topic`. It has fewer members than any definition, so that {@link ByTopic} can
+ * tell a plain `TopicDefinition` from a parameter that was not inferred.
  */
-export interface TopicDefinition<Inputs = unknown, Values = Inputs> {
+export interface AnyTopic<Inputs = unknown, Values = Inputs> {
   readonly name: string
   /** For the clients of this package. */
   readonly '~schemas': TopicSchemas
   /** Exists only for the compiler. */
   readonly '~types'?: { readonly inputs: Inputs; readonly values: Values }
+}
+
+/**
+ * A topic with the types of its messages; see {@link defineTopic}.
+ *
+ * @typeParam Inputs what is sent, by tag. A topic with one schema has the key `'*'`
+ * @typeParam Values what is received, by tag
+ */
+export interface TopicDefinition<Inputs = unknown, Values = Inputs> extends AnyTopic<Inputs, Values> {
   /**
    * Whether a message has this topic, and one of its tags or the given one. It narrows the message's type, for a loop
-   * or a listener that gets several topics. A message that has no `value` yet, such as one that was looked up, is
-   * parsed.
+   * or a listener that gets several topics. A dead letter matches the topic that it failed in. Unless this definition
+   * has made the message's `value`, it parses the body and sets `value`.
    *
    * ```ts
    * if (Orders.matches(message, 'paid')) book(message.value.total)
@@ -49,7 +57,7 @@ export interface TopicDefinition<Inputs = unknown, Values = Inputs> {
    *
    * @throws as {@link read}, if it parses the message
    */
-  matches<Topic extends TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
+  matches<Topic extends AnyTopic, Tag extends TagOf<Topic> = TagOf<Topic>>(
     this: Topic,
     message: MessageExt,
     tag?: Tag
@@ -59,7 +67,7 @@ export interface TopicDefinition<Inputs = unknown, Values = Inputs> {
    *
    * @throws ProtocolError if this topic does not have the message's tag, or its schema rejects the body
    */
-  read<Topic extends TopicDefinition>(this: Topic, message: MessageExt): TopicMessage<Topic>
+  read<Topic extends AnyTopic>(this: Topic, message: MessageExt): TopicMessage<Topic>
 }
 
 type InputOf<Schema> =
@@ -74,16 +82,16 @@ export type ValuesOf<Schemas> = [Schemas] extends [TopicSchema]
   ? { '*': ValueOf<Schemas> }
   : { -readonly [Tag in keyof Schemas]: ValueOf<Schemas[Tag]> }
 
-type InputsByKey<Topic extends TopicDefinition> = NonNullable<Topic['~types']>['inputs']
-type ValuesByKey<Topic extends TopicDefinition> = NonNullable<Topic['~types']>['values']
+/** A plain `TopicDefinition` has any tag and any body. */
+type ByKey<Types> = unknown extends Types ? { '*': unknown } : Types
+type InputsByKey<Topic extends AnyTopic> = ByKey<NonNullable<Topic['~types']>['inputs']>
+type ValuesByKey<Topic extends AnyTopic> = ByKey<NonNullable<Topic['~types']>['values']>
 
 /** The keys of a definition's schemas: its tags, or `'*'`. */
-export type SchemaKey<Topic extends TopicDefinition> = keyof ValuesByKey<Topic> extends infer Key extends string
-  ? Key
-  : never
+export type SchemaKey<Topic extends AnyTopic> = keyof ValuesByKey<Topic> extends infer Key extends string ? Key : never
 
 /** The tags of a topic. One with a single schema has any tag. */
-export type TagOf<Topic extends TopicDefinition> = '*' extends SchemaKey<Topic> ? string : SchemaKey<Topic>
+export type TagOf<Topic extends AnyTopic> = '*' extends SchemaKey<Topic> ? string : SchemaKey<Topic>
 
 /** A received message with these types of `tags` and `value`. */
 export interface TaggedMessage<Tag extends string | undefined, Value> extends MessageExt {
@@ -97,7 +105,7 @@ export interface TaggedMessage<Tag extends string | undefined, Value> extends Me
 }
 
 /** A received message of a topic, as in `TopicMessage<typeof Orders, 'paid'>`. A test of `tags` narrows its `value`. */
-export type TopicMessage<Topic extends TopicDefinition, Tag extends string = TagOf<Topic>> =
+export type TopicMessage<Topic extends AnyTopic, Tag extends string = TagOf<Topic>> =
   ValuesByKey<Topic> extends { '*': infer Value }
     ? TaggedMessage<string | undefined, Value>
     : Tag extends keyof ValuesByKey<Topic>
@@ -105,43 +113,74 @@ export type TopicMessage<Topic extends TopicDefinition, Tag extends string = Tag
       : never
 
 /** The fields of a message to send, with these types of `topic` and `body`. */
-export interface UntaggedInit<Topic, Body> extends Omit<MessageInit<Body>, 'topic'> {
+export interface UntaggedInit<Topic, Body, Topics = Topic> extends Omit<MessageInit<Body>, 'topic'> {
   topic: Topic
+  /** Exists only for the compiler, which would not infer a union of topics from `topic`. */
+  readonly '~topics'?: Topics
 }
 
 /** The same for a topic whose messages need a tag. */
-export interface TaggedInit<Topic, Tag extends string, Body> extends UntaggedInit<Topic, Body> {
+export interface TaggedInit<Topic, Tag extends string, Body, Topics = Topic> extends UntaggedInit<Topic, Body, Topics> {
   tags: Tag
 }
 
-/** A message to send to a topic, as in `TopicMessageInit<typeof Orders>`. */
-export type TopicMessageInit<Topic extends TopicDefinition> = Topic extends unknown
-  ? InitOfKey<Topic, SchemaKey<Topic>>
+/** A message to send, as in `TopicMessageInit<typeof Orders>` or `TopicMessageInit<typeof Orders | typeof Jobs>`. */
+export type TopicMessageInit<Topic extends AnyTopic> = InitOfTopic<Topic, Topic>
+
+type InitOfTopic<Topic extends AnyTopic, Topics> = Topic extends unknown
+  ? AnyTopic extends Topic
+    ? never
+    : InitOfKey<Topic, SchemaKey<Topic>, Topics>
   : never
 
-type InitOfKey<Topic extends TopicDefinition, Key extends string> = Key extends keyof InputsByKey<Topic>
+type InitOfKey<Topic extends AnyTopic, Key extends string, Topics> = Key extends keyof InputsByKey<Topic>
   ? Key extends '*'
-    ? UntaggedInit<Topic, InputsByKey<Topic>[Key]>
-    : TaggedInit<Topic, Key, InputsByKey<Topic>[Key]>
+    ? UntaggedInit<Topic, InputsByKey<Topic>[Key], Topics>
+    : TaggedInit<Topic, Key, InputsByKey<Topic>[Key], Topics>
   : never
+
+/** The chunks of a stream for a topic: its messages, which need no `topic`, and its bodies if they need no tag. */
+export type TopicChunk<Topic extends AnyTopic> =
+  | TopicMessageInit<Topic>
+  | WithoutTopic<TopicMessageInit<Topic>>
+  | (InputsByKey<Topic> extends { '*': infer Body } ? Body : never)
+type WithoutTopic<Init> = Init extends unknown ? Omit<Init, 'topic'> : never
 
 /**
- * `Named` for a call with a topic's name, and `Defined` for one with a definition. A name leaves the type parameter at
- * its constraint, as `Parameters<>` does, and the check of an override makes it `any`. So all of these see only
- * `Named`.
+ * The type of a parameter: `Named` for a call with a topic's name, and `Defined` for one with a definition. Programs
+ * that were written for names must see only `Named`:
+ *
+ * - A name leaves the type parameter at its constraint, as `Parameters<>` does. An override makes it `any`, and an
+ *   argument `as never` makes it `never`.
+ * - In a fake of the method it stays open. The compiler then puts its constraint into a distributive type.
+ * - A method with one signature must not get overloads, or the parameters of its fakes have no types.
  */
-export type ByTopic<Topic, Named, Defined> = TopicDefinition extends Topic ? Named : Defined
+export type ByTopic<Topic, Named, Defined> =
+  | (Topic extends unknown ? (AnyTopic extends Topic ? Named : Defined) : never)
+  | ([Topic] extends [never] ? Named : never)
 
-/** A topic's name, or its definition. */
-export type NameOr<Topic extends TopicDefinition> = string | ByTopic<Topic, never, Topic>
+/**
+ * The same where `Topic` need not be inferred, as in a result. A fake can give `Named` for an indexed type, but not for
+ * a conditional one.
+ */
+export type GivenTopic<Topic, Named, Defined> = { named: Named; defined: Defined }[ByTopic<Topic, 'named', 'defined'>]
+
+/** A topic's name, or its definition. Of a union of definitions, one is inferred, and `AnyTopic` takes the rest. */
+export type NameOr<Topic extends AnyTopic> = string | ByTopic<Topic, string, Topic | AnyTopic>
 
 /** It goes by the shape, because the definition may come from another copy of this package. */
-export function isDefinition(topic: unknown): topic is TopicDefinition {
+export function isDefinition(topic: unknown): topic is AnyTopic {
   return typeof topic === 'object' && topic !== null && '~schemas' in topic
 }
 
+/** Whether a definition has made the message's `value`. */
+export function hasDefinedValue(message: MessageExt): boolean {
+  const parser = parsedWith.get(message)
+  return parser !== undefined && 'isDefined' in parser
+}
+
 /** The name of a topic. It is not validated. */
-export function nameOf(topic: string | TopicDefinition): string {
+export function nameOf(topic: string | AnyTopic): string {
   return isDefinition(topic) ? topic.name : topic
 }
 
@@ -151,7 +190,7 @@ export function nameOf(topic: string | TopicDefinition): string {
  * @throws InvalidArgumentError if the topic does not have the tag, its schema rejects the body, or another field is
  *   invalid
  */
-export function definedMessage(init: Omit<MessageInit<unknown>, 'topic'>, topic: TopicDefinition): Message {
+export function definedMessage(init: Omit<MessageInit<unknown>, 'topic'>, topic: AnyTopic): Message {
   const schema = topic['~schemas'].of(init.tags)
   if (schema === undefined) throw new InvalidArgumentError(unknownTag(topic, init.tags))
   // Body and topic are replaced, which saves a copy of the fields.
@@ -173,7 +212,7 @@ export function isOneTag(tag: string): boolean {
 }
 
 /** The text of the error for a tag that a topic does not have. */
-export function unknownTag({ name, '~schemas': { tags = [] } }: TopicDefinition, tag: unknown): string {
+export function unknownTag({ name, '~schemas': { tags = [] } }: AnyTopic, tag: unknown): string {
   const what = tag === undefined ? 'messages without a tag' : `the tag ${quoted(tag)}`
   return `the definition of topic ${name} has no schema for ${what}; its tags are ${tags.join(', ')}`
 }

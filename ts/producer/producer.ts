@@ -16,7 +16,7 @@ import { Message } from '../message/message.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { MessageBody } from '../message/serializer.js'
-import type { TopicDefinition } from '../message/typed-topic.js'
+import type { AnyTopic, NameOr, GivenTopic, TopicDefinition } from '../message/typed-topic.js'
 import { nameOf } from '../message/typed-topic.js'
 import type { AsyncTraceDispatcher } from '../trace/async-trace-dispatcher.js'
 import { BackPressure } from '../client/send/back-pressure.js'
@@ -44,7 +44,7 @@ import { Sending } from './send/sending.js'
 import { createTopic, fetchPublishQueues } from './topics.js'
 import type { QueueSelector, SendCallback, SendOptions } from './types.js'
 import type { SendResult } from '../client/send/result.js'
-import type { WritableOptions } from './writable.js'
+import type { TopicWritable, WritableOptions } from './writable.js'
 import { SendTracer } from './send/tracer.js'
 import { MessageWritable } from './writable.js'
 
@@ -187,57 +187,57 @@ export class Producer<Body = MessageBody> {
    * @throws TimeoutError, AbortedError, ClientStateError
    */
   // Forms with a callback come first, so that its parameters get their types.
-  send<Topic extends TopicDefinition = TopicDefinition>(message: Messages<Body, Topic>, callback: SendCallback): void
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(message: Messages<Body, Topic>, callback: SendCallback): void
+  send<Topic extends AnyTopic = AnyTopic>(
     message: Messages<Body, Topic>,
     mq: MessageQueue,
     callback: SendCallback
   ): void
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(
     message: Messages<Body, Topic>,
     mq: MessageQueue,
     limits: SendOptions | number,
     callback: SendCallback
   ): void
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<undefined>,
     callback: SendCallback
   ): void
-  send<A, Topic extends TopicDefinition = TopicDefinition>(
+  send<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     callback: SendCallback
   ): void
-  send<A, Topic extends TopicDefinition = TopicDefinition>(
+  send<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits: SendOptions | number,
     callback: SendCallback
   ): void
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(
     message: Messages<Body, Topic>,
     limits?: SendOptions | number
   ): Promise<SendResult>
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(
     message: Messages<Body, Topic>,
     mq: MessageQueue,
     limits?: SendOptions | number
   ): Promise<SendResult>
   /** @deprecated A single function may be mistaken for a callback. Write `send(message, selector, undefined)`. */
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<undefined>
   ): Promise<SendResult>
-  send<A, Topic extends TopicDefinition = TopicDefinition>(
+  send<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits?: SendOptions | number
   ): Promise<SendResult>
-  send<Topic extends TopicDefinition = TopicDefinition>(
+  send<Topic extends AnyTopic = AnyTopic>(
     message: Messages<Body, Topic>,
     limits: SendOptions | number,
     callback: SendCallback
@@ -271,7 +271,7 @@ export class Producer<Body = MessageBody> {
    * @throws PartialBatchError if a request fails after some messages were stored
    * @throws otherwise the errors of {@link send}
    */
-  async sendBatch<Topic extends TopicDefinition = TopicDefinition>(
+  async sendBatch<Topic extends AnyTopic = AnyTopic>(
     messages: ManyMessages<Body, Topic>,
     options: SendBatchOptions = {}
   ): Promise<SendResult[]> {
@@ -305,16 +305,13 @@ export class Producer<Body = MessageBody> {
    *
    * @throws the errors of {@link send} that are detected before sending
    */
-  sendOneway<Topic extends TopicDefinition = TopicDefinition>(message: OneMessage<Body, Topic>): Promise<void>
-  sendOneway<Topic extends TopicDefinition = TopicDefinition>(
-    message: OneMessage<Body, Topic>,
-    mq: MessageQueue
-  ): Promise<void>
-  sendOneway<Topic extends TopicDefinition = TopicDefinition>(
+  sendOneway<Topic extends AnyTopic = AnyTopic>(message: OneMessage<Body, Topic>): Promise<void>
+  sendOneway<Topic extends AnyTopic = AnyTopic>(message: OneMessage<Body, Topic>, mq: MessageQueue): Promise<void>
+  sendOneway<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<undefined>
   ): Promise<void>
-  sendOneway<A, Topic extends TopicDefinition = TopicDefinition>(
+  sendOneway<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A
@@ -351,58 +348,55 @@ export class Producer<Body = MessageBody> {
    * @throws ClientStateError if the producer is shut down before the reply arrives
    * @throws AbortedError, and the errors of {@link send}
    */
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     limits?: SendOptions | number
   ): Promise<MessageExt>
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     mq: MessageQueue,
     limits?: SendOptions | number
   ): Promise<MessageExt>
-  request<A, Topic extends TopicDefinition = TopicDefinition>(
+  request<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits?: SendOptions | number
   ): Promise<MessageExt>
-  request<Topic extends TopicDefinition = TopicDefinition>(
-    message: OneMessage<Body, Topic>,
-    callback: RequestCallback
-  ): void
+  request<Topic extends AnyTopic = AnyTopic>(message: OneMessage<Body, Topic>, callback: RequestCallback): void
   /** @deprecated A single function may be mistaken for a callback. Write `request(message, selector, undefined)`. */
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<undefined>
   ): Promise<MessageExt>
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<undefined>,
     callback: RequestCallback
   ): void
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     limits: SendOptions | number,
     callback: RequestCallback
   ): void
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     mq: MessageQueue,
     callback: RequestCallback
   ): void
-  request<Topic extends TopicDefinition = TopicDefinition>(
+  request<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     mq: MessageQueue,
     limits: SendOptions | number,
     callback: RequestCallback
   ): void
-  request<A, Topic extends TopicDefinition = TopicDefinition>(
+  request<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     callback: RequestCallback
   ): void
-  request<A, Topic extends TopicDefinition = TopicDefinition>(
+  request<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
@@ -432,8 +426,8 @@ export class Producer<Body = MessageBody> {
    *   (604)
    * @throws NotSupportedError if the broker does not support recalls
    */
-  async recallMessage(
-    topic: string | TopicDefinition,
+  async recallMessage<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     recallHandle: string,
     options: SendOptions = {}
   ): Promise<string> {
@@ -452,6 +446,9 @@ export class Producer<Body = MessageBody> {
    *
    * @throws ConfigError if an option is unknown or invalid
    */
+  asWritable<Topic extends AnyTopic = AnyTopic>(
+    options?: WritableOptions<NameOr<Topic>>
+  ): GivenTopic<Topic, MessageWritable<Body>, TopicWritable<Topic>>
   asWritable(options: WritableOptions<string | TopicDefinition> = {}): MessageWritable<Body> {
     return new MessageWritable<Body>(
       (message, limits) => this.send(message, limits),
@@ -466,8 +463,8 @@ export class Producer<Body = MessageBody> {
    *
    * @throws RouteError if there are none
    */
-  async fetchPublishMessageQueues(
-    topic: string | TopicDefinition,
+  async fetchPublishMessageQueues<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     options: { signal?: AbortSignal } = {}
   ): Promise<MessageQueue[]> {
     return fetchPublishQueues(this.#running().context, nameOf(topic), options.signal)

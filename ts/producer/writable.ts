@@ -5,7 +5,7 @@ import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, quoted 
 import { Message, bodyBytesOf, isMessageField } from '../message/message.js'
 import type { MessageInit } from '../message/message.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
-import type { TopicDefinition } from '../message/typed-topic.js'
+import type { AnyTopic, TopicChunk, TopicDefinition } from '../message/typed-topic.js'
 import { isDefinition, nameOf, optionalTopic } from '../message/typed-topic.js'
 import { custom, int, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
@@ -55,6 +55,20 @@ export type WritableOptions<Topic extends string | TopicDefinition = string> = O
 /** A chunk: a `Message`, a message object, or a plain body if the stream has a topic. */
 export type WritableChunk<Body = MessageBody> =
   Message | (Omit<MessageInit<Body>, 'topic'> & { topic?: string | undefined }) | Body
+
+type WriteCallback = (error: Error | null | undefined) => void
+
+/**
+ * The stream of a defined topic. The compiler checks what is passed to `write()` and `end()`, but not the source of a
+ * pipeline. The forms with `never` make it a Node.js stream, which has to accept strings.
+ */
+export interface TopicWritable<Topic extends AnyTopic> extends MessageWritable<unknown> {
+  write(chunk: TopicChunk<Topic> | Message, callback?: WriteCallback): boolean
+  write(chunk: never, encoding: BufferEncoding | WriteCallback | undefined, callback?: WriteCallback): boolean
+  end(callback?: () => void): this
+  end(chunk: TopicChunk<Topic> | Message, callback?: () => void): this
+  end(chunk: never, encoding: BufferEncoding | (() => void) | undefined, callback?: () => void): this
+}
 
 /**
  * An object-mode `Writable` that sends each chunk.

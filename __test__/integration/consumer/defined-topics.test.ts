@@ -98,8 +98,9 @@ describe('a defined topic', () => {
       await until('the messages have arrived', () => seen.size === 2)
       assert.deepEqual(seen, new Set([7, 'late']))
       assert.deepEqual(await deadLetters(kind, 3), ['invalid', 'new', 'untagged'])
-      const unknown = (await first(`%DLQ%${kind}`, 3)).find(({ tags }) => tags === 'shipped')
-      assert.match(unknown!.failure!.message, /none of those in the definition of topic Complete-\w+: paid, cancelled/)
+      const reasons = new Map((await first(`%DLQ%${kind}`, 3)).map(({ tags, failure }) => [tags, failure!.message]))
+      assert.match(reasons.get('shipped')!, /Complete-\w+ has no schema for the tag "shipped"; its tags are paid, can/)
+      assert.match(reasons.get(undefined)!, /no schema for messages without a tag/)
     })
 
     it(`gives a fallback its other tags parsed, and unknown ones as they are: ${kind}`, async () => {
@@ -126,6 +127,66 @@ describe('a defined topic', () => {
       )
     })
   }
+
+  it('keeps a retry from a handler that is typed for another tag, and makes it a dead letter', async () => {
+    const Orders = defineTopic('Redeployed', SCHEMAS)
+    await producer.send({ topic: Orders, ...paid })
+    const options = { ...member('redeployed'), retry: { attempts: 2, backoff: 100 } }
+    {
+      await using old = new PushConsumer(options)
+      let hasFailed = false
+      old.subscribe(Orders, 'paid', () => {
+        // Leaves the retry to the next deployment.
+        old.pause()
+        hasFailed = true
+        throw new Error('the first attempt fails')
+      })
+      await old.start()
+      await until('it has failed', () => hasFailed)
+    }
+    await using consumer = new PushConsumer(options)
+    const seen: unknown[] = []
+    consumer.subscribe(Orders, 'cancelled', ({ tags }) => void seen.push(tags))
+    await consumer.start()
+    await producer.send({ topic: Orders, ...cancelled })
+    const [dead] = await first('%DLQ%redeployed', 1)
+    assert.match(dead!.failure!.message, /has no handler for the tag paid/)
+    await until('its own tag has arrived', () => seen.length > 0)
+    assert.deepEqual(seen, ['cancelled'])
+  })
+
+  it('matches its dead letters, also under a namespace', async () => {
+    const Orders = defineTopic('Dying', SCHEMAS)
+    await producer.send({ topic: 'team%Dying', tags: 'paid', body: JSON.stringify(paid.body) })
+    await using consumer = new PushConsumer({ ...member('dying'), namespace: 'team', retry: { attempts: 1 } })
+    consumer.subscribe(Orders, '*', () => assert.fail())
+    await consumer.start()
+    const dead = (await first('%DLQ%team%dying', 1))[0]!
+    assert.equal(defineTopic('ying', SCHEMAS).matches(dead), false)
+    assert.deepEqual(Orders.matches(dead, 'paid') && dead.value, { total: 7 })
+  })
+
+  it('matches with a value that it has made itself, and makes that once', async () => {
+    let parses = 0
+    const Counted = defineTopic('Counted', { serialize: String, deserialize: () => ++parses })
+    await producer.send({ topic: Counted, body: '"of another deserializer"' })
+    for (const [index, topic] of [Counted.name, Counted].entries()) {
+      await using consumer = new SimpleConsumer({ ...member(`counted-${index}`), deserializer: jsonSerializer() })
+      consumer.subscribe(topic)
+      await consumer.start()
+      for await (const message of consumer.messages()) {
+        assert.equal(Counted.matches(message) && Counted.matches(message) && message.value, index + 1)
+        await consumer.ack(message)
+        break
+      }
+    }
+  })
+
+  it('says that bodies travel as JSON if only that makes one invalid', async () => {
+    const topic = defineTopic('Dated', z.object({ at: z.date() }))
+    await assert.rejects(producer.send({ topic, body: { at: new Date() } }), /travels as JSON.*z\.coerce\.date\(\)/)
+    await assert.rejects(producer.send({ topic, body: {} as never }), /received undefined$/)
+  })
 
   it('is filtered by the broker only if the subscription asks for some tags', async () => {
     const [Some, Listed, All] = [await filled('Some'), await filled('Listed'), await filled('All')]

@@ -2,6 +2,7 @@
  * Compiled, never run: what a topic's definition accepts and infers. `package/compiler-messages` has the wrong
  * programs.
  */
+import { pipeline } from 'node:stream/promises'
 import { z } from 'zod'
 import type {
   Admin,
@@ -67,7 +68,6 @@ export async function sends(producer: Producer, own: TransactionProducer<Date>, 
   await own.send(paid)
   await own.send({ topic: 'Dates', body: new Date() })
   await own.sendMessageInTransaction(paid, async () => 'COMMIT_MESSAGE')
-  producer.asWritable({ topic: Counts })
   void new Producer({ producerGroup: 'g', topics: [Orders, 'Other'] })
   await admin.schedules.set('tick', { everyMs: 1_000, waitFor: 'g', message: { topic: Orders, tags: 'paid', body } })
   // @ts-expect-error the body of another tag
@@ -82,6 +82,33 @@ export async function sends(producer: Producer, own: TransactionProducer<Date>, 
 
 export function publish<Topic extends TopicDefinition>(producer: Producer, message: TopicMessageInit<Topic>) {
   return producer.send(message)
+}
+
+export function publishEither(producer: Producer, message: TopicMessageInit<typeof Orders | typeof Counts>) {
+  return producer.send(message)
+}
+
+export async function streams(producer: Producer): Promise<void> {
+  const [counts, orders] = [producer.asWritable({ topic: Counts }), producer.asWritable({ topic: Orders })]
+  await pipeline([1, 2], counts)
+  counts.write(1, () => undefined)
+  counts.end({ body: 1, keys: 'k' })
+  orders.write({ tags: 'paid', body })
+  // @ts-expect-error text is no body of this topic
+  counts.write({ body: 'text' })
+  // @ts-expect-error the same
+  counts.end('text')
+  // @ts-expect-error it needs a tag
+  orders.write(body)
+}
+
+export async function anyTopic(topic: TopicDefinition, consumer: PushConsumer, simple: SimpleConsumer, admin: Admin) {
+  consumer.subscribe(topic, '*', message => is<unknown>()(message.value))
+  simple.subscribe(topic)
+  for (const each of [Orders, Counts]) consumer.subscribe(each)
+  for (const each of [Orders, Counts, 'Other']) simple.unsubscribe(each)
+  await admin.messages.find(topic, 'id')
+  for await (const message of follow({ topic })) is<unknown>()(message.value)
 }
 
 export function handlers(consumer: PushConsumer<string>): void {
@@ -153,6 +180,7 @@ export async function loops(pull: LitePullConsumer, simple: SimpleConsumer, dead
   is<TopicMessage<typeof Orders>>()(Orders.read(dead))
   for await (const { value, cursor } of follow({ topic: Orders, filter: 'paid' }))
     is<string>()(cursor + value.at.toJSON())
+  for await (const { value } of follow({ topic: Orders, filter: ['paid'] })) is<Date>()(value.at)
   for await (const message of follow({ topic: Orders })) if (message.tags === 'paid') is<Date>()(message.value.at)
   const lite = new LiteTopicConsumer({ consumerGroup: 'g', topic: Orders })
   lite.eachMessage(message => message.tags === 'paid' && is<Date>()(message.value.at))
@@ -176,6 +204,58 @@ export function released<Name extends string>(producer: Producer, topic: Name, o
   }
   const port: { send(message: MessageInit): Promise<SendResult> } = producer
   return [fake, mock, port]
+}
+
+type Messages = Admin['messages']
+type First<Method extends (...given: never[]) => unknown> = Parameters<Method>[0]
+declare function name(topic: string): never
+
+/** What the typed mocks of test frameworks see. Any method that takes more than a name would widen the union. */
+export function releasedParameters(
+  topic: First<
+    | Producer['recallMessage' | 'fetchPublishMessageQueues']
+    | PushConsumer['subscribe' | 'unsubscribe' | 'viewMessage' | 'queryMessage' | 'fetchSubscribeMessageQueues']
+    | SimpleConsumer['subscribe' | 'unsubscribe']
+    | LitePullConsumer['subscribe' | 'unsubscribe' | 'setSubExpressionForAssign' | 'fetchMessageQueues']
+    | LitePullConsumer['registerTopicMessageQueueChangeListener']
+    | Messages['find' | 'findByKey' | 'status']
+  >,
+  from: First<Messages['read']>
+): void {
+  is<string>()(topic)
+  is<string | MessageQueue>()(from)
+}
+
+/** The parameters of a fake get their types from the method. */
+export function releasedFakes(real: SimpleConsumer, either: PushConsumer | LitePullConsumer | SimpleConsumer) {
+  either.subscribe('Orders', 'a || b')
+  real.subscribe(5 as never, 'a || b')
+  return [
+    {
+      recallMessage: topic => name(topic),
+      fetchPublishMessageQueues: topic => name(topic),
+      sendBatch: messages => name([...messages][0]!.topic),
+      asWritable: options => name(options?.topic ?? '')
+    } satisfies Partial<Producer>,
+    { unsubscribe: topic => name(topic), viewMessage: topic => name(topic) } satisfies Partial<PushConsumer>,
+    { subscribe: (topic, expression) => real.subscribe(topic, expression) } satisfies Partial<SimpleConsumer>,
+    {
+      subscribe: topic => name(topic),
+      setSubExpressionForAssign: topic => name(topic)
+    } satisfies Partial<LitePullConsumer>,
+    {
+      find: topic => name(topic),
+      read: from => name(typeof from === 'string' ? from : from.topic)
+    } satisfies Partial<Messages>,
+    { set: (_name, { message }) => name(message.topic) } satisfies Partial<Admin['schedules']>,
+    (options => name(options.topic)) satisfies typeof follow,
+    (options => follow(options)) satisfies typeof follow
+  ]
+}
+
+type Followed = First<typeof follow>
+export interface OwnFollowOptions extends Followed {
+  readonly label: string
 }
 
 export class OwnProducer<Body> extends Producer<Body> {

@@ -13,7 +13,7 @@ import { Message, withoutPriorityField } from '../../message/message.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import type { TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic, NameOr } from '../../message/typed-topic.js'
 import { isDefinition, nameOf } from '../../message/typed-topic.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
@@ -75,8 +75,8 @@ export class MessageAdmin {
   }
 
   /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. */
-  find(
-    topic: string | TopicDefinition,
+  find<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     id: string,
     { signal }: AdminCallOptions = {}
   ): Promise<MessageExt | undefined> {
@@ -85,8 +85,8 @@ export class MessageAdmin {
   }
 
   /** Finds the messages that have this key among their `keys`, oldest first. @param options `max` per broker, by default 32 */
-  findByKey(
-    topic: string | TopicDefinition,
+  findByKey<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     key: string,
     options: ReadOptions & { readonly max?: number } = {}
   ): Promise<MessageExt[]> {
@@ -105,8 +105,8 @@ export class MessageAdmin {
    * for await (const message of admin.messages.read('Orders', { begin: Date.now() - 60_000 })) console.log(message.msgId)
    * ```
    */
-  async *read(
-    from: string | TopicDefinition | MessageQueue,
+  async *read<Topic extends AnyTopic = AnyTopic>(
+    from: NameOr<Topic> | MessageQueue,
     options: ReadOptions = {}
   ): AsyncGenerator<MessageExt, void, void> {
     const queues =
@@ -153,8 +153,8 @@ export class MessageAdmin {
    * @throws InvalidArgumentError if the lookup or an option is invalid, RouteError if the topic does not exist or a master is down
    * @throws BrokerError without Get on the topic, or on the given `group`. Without `group`, a group that cannot be read is `unknown`
    */
-  async status(
-    topic: string | TopicDefinition,
+  async status<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     lookup: MessageLookup,
     options: StatusOptions = {}
   ): Promise<MessageStatus[]> {

@@ -3,7 +3,7 @@ import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import type { MessageInit } from '../../message/message.js'
 import { Message } from '../../message/message.js'
 import { MessageConst, userProperties } from '../../message/properties.js'
-import type { TopicDefinition, TopicMessageInit } from '../../message/typed-topic.js'
+import type { AnyTopic, TopicMessageInit } from '../../message/typed-topic.js'
 import { definedMessage, isDefinition } from '../../message/typed-topic.js'
 import { suggestion } from '../../options.js'
 
@@ -98,7 +98,7 @@ function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
 }
 
 /** The settings of a schedule whose topic is given by its definition. */
-export type TopicScheduleSettings<Topic extends TopicDefinition> = ScheduleTiming &
+export type TopicScheduleSettings<Topic extends AnyTopic> = ScheduleTiming &
   Omit<ScheduleSettings, 'message' | keyof ScheduleTiming> & { readonly message: TopicMessageInit<Topic> }
 
 /** The body of a request that sets a schedule. The broker checks expression, zone and limits. @throws InvalidArgumentError */

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, NotSupportedError, RouteError, excerpt, quoted } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
-import type { ByTopic, TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic, ByTopic } from '../../message/typed-topic.js'
 import { nameOf } from '../../message/typed-topic.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from '../requests/requests.js'
@@ -56,9 +56,9 @@ export class ScheduleAdmin {
    * @throws NotSupportedError if the topic exists, but not on the broker that fires it, or that broker lacks `waitFor`
    * @throws RouteError while the broker that fires it is down
    */
-  async set<Topic extends TopicDefinition = TopicDefinition>(
+  async set<Topic extends AnyTopic = AnyTopic>(
     name: string,
-    settings: ScheduleSettings | ByTopic<Topic, never, TopicScheduleSettings<Topic>>,
+    settings: ScheduleSettings | ByTopic<Topic, ScheduleSettings, TopicScheduleSettings<Topic>>,
     options: ScheduleCallOptions = {}
   ): Promise<Schedule> {
     // `encodeSettings()` handles a topic's definition.

@@ -1,7 +1,7 @@
 import { ConfigError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
-import type { StandardSchema } from '../../message/schema.js'
+import type { Parser, StandardSchema } from '../../message/schema.js'
 import { asDeserializer } from '../../message/schema.js'
 
 /** A message whose body the consumer's deserializer has parsed. */
@@ -54,5 +54,5 @@ export function parseDeserializer(
 export interface Schemas {
   /** Whether a subscription has had one. */
   readonly hasSchemas: boolean
-  schemaOf(message: MessageExt): Deserializer<unknown> | undefined
+  schemaOf(message: MessageExt): Parser | undefined
 }

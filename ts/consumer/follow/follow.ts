@@ -4,7 +4,7 @@ import { withoutNamespace } from '../../client/namespace.js'
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import { sentSoFar } from '../../message/message-id.js'
-import type { ByTopic, TagOf, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
+import type { AnyTopic, ByTopic, GivenTopic, TagOf, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
 import { timers } from '../../timers.js'
 import { isDate } from 'node:util/types'
@@ -16,6 +16,10 @@ import type { FollowedMessage, Following } from './reader.js'
 import { FollowReader } from './reader.js'
 
 type Given = FollowOptions | TopicFollowOptions<TopicDefinition, string>
+/** Allows every filter. It keeps the compiler from widening a tag to a string. */
+interface KeepsTag<Tag> {
+  readonly filter?: FollowOptions['filter'] | Tag | readonly Tag[] | null
+}
 
 /** Checked below. They are in the table so that a misspelling gets its suggestion. */
 const OWN = custom<unknown>(undefined, (_key, given) => given)
@@ -38,16 +42,14 @@ const OPTIONS = { ...CLIENT_OPTIONS, topic: OWN, liteTopic: OWN, filter: OWN, fr
  * The loop throws a RouteError if no name server responds at its start, after trying for a second, and a BrokerError if
  * a broker refuses the read.
  *
+ * @param options `topic` may be the result of {@link defineTopic}. An unreadable message is then reported and
+ *   delivered, and reading its `value` throws
  * @throws InvalidArgumentError if a name or the filter is invalid, or `from` is not a cursor of this topic and lite topic
  * @throws ConfigError if an option is unknown or invalid
  */
-export function follow(options: FollowOptions): AsyncIterableIterator<FollowedMessage>
-/**
- * Reads a topic from {@link defineTopic}. An unreadable message is reported and delivered, and reading its `value` throws.
- */
-export function follow<Topic extends TopicDefinition = TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
-  options: ByTopic<Topic, FollowOptions, TopicFollowOptions<Topic, Tag>>
-): AsyncIterableIterator<ByTopic<Topic, FollowedMessage, FollowedMessage & TopicMessage<Topic, Tag>>>
+export function follow<Topic extends AnyTopic = AnyTopic, Tag extends TagOf<Topic> = TagOf<Topic>>(
+  options: ByTopic<Topic, FollowOptions, TopicFollowOptions<Topic, Tag>> & KeepsTag<Tag>
+): AsyncIterableIterator<GivenTopic<Topic, FollowedMessage, FollowedMessage & TopicMessage<Topic, Tag>>>
 export function follow(options: Given): AsyncIterableIterator<FollowedMessage> {
   const following = readFollowing(options)
   const schemas = new DefinedTopics()

@@ -1,7 +1,7 @@
 import type { CLIENT_OPTIONS } from '../../client/client-config.js'
 import type { OptionsInput } from '../../options.js'
 import type { MessageSelector } from '../subscription/message-selector.js'
-import type { TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic } from '../../message/typed-topic.js'
 import type { TagFilter } from '../subscription/defined-topics.js'
 
 /** What `follow()` reads. */
@@ -27,10 +27,7 @@ export interface FollowTarget {
 export type FollowOptions = FollowTarget & OptionsInput<typeof CLIENT_OPTIONS>
 
 /** The options of `follow()` for a topic's definition. */
-export type TopicFollowOptions<Topic extends TopicDefinition, Tag extends string> = Omit<
-  FollowOptions,
-  'topic' | 'filter'
-> & {
+export type TopicFollowOptions<Topic extends AnyTopic, Tag extends string> = Omit<FollowOptions, 'topic' | 'filter'> & {
   readonly topic: Topic
   readonly filter?: TagFilter<Tag> | undefined
 }

@@ -35,6 +35,8 @@ export type TagHandlers<Values, Value, Context> = {
 export interface Handler {
   readonly handler: AnyListener
   readonly schema: Deserializer<unknown> | undefined
+  /** The tags that a subscription's only handler is typed for. Undefined if it takes any. */
+  readonly onlyTags?: readonly string[] | undefined
 }
 
 /** The handlers of a topic by tag. That of {@link SUB_ALL} serves all others. */

@@ -1,7 +1,8 @@
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
-import { valueOf } from '../../message/schema.js'
+import type { Parser } from '../../message/schema.js'
+import { parsedWith, valueOf } from '../../message/schema.js'
 import { inOwnContext } from '../../own-context.js'
 import type { Schemas } from '../config/deserializer.js'
 import { SUB_ALL } from '../subscription/subscription.js'
@@ -37,6 +38,7 @@ interface Registered {
   readonly keyOf?: KeyOf
   readonly takesBatches: boolean
   readonly schema?: Deserializer<unknown> | undefined
+  readonly onlyTags?: readonly string[] | undefined
 }
 
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
@@ -50,8 +52,6 @@ export class Listeners implements Schemas {
   readonly #deserializer: Deserializer<unknown> | undefined
   /** By topic, and by tag or {@link SUB_ALL}. */
   readonly #handlers = new Map<string, ReadonlyMap<string, Registered>>()
-  /** The schema that a buffered message was parsed with. */
-  readonly #parsedWith = new WeakMap<MessageExt, Deserializer<unknown>>()
   #fallback: Registered | undefined
   /** Set by {@link start}, in whose async context the application's key functions begin. */
   #callKeyFunction: ((keyOf: KeyOf, message: MessageExt) => unknown) | undefined
@@ -86,7 +86,9 @@ export class Listeners implements Schemas {
       return this.#handlers.delete(topic)
     }
     const byTag = new Map<string, Registered>()
-    for (const [tag, { handler, schema }] of handlers) byTag.set(tag, { ...register(handler, options, false), schema })
+    for (const [tag, { handler, schema, onlyTags }] of handlers) {
+      byTag.set(tag, { ...register(handler, options, false), schema, onlyTags })
+    }
     const registered = [...byTag.values()]
     if (this.#started !== undefined) {
       if (registered[0]!.ordering !== this.#started.ordering) throw mixedOrdering()
@@ -138,16 +140,15 @@ export class Listeners implements Schemas {
     return this.#callKeyFunction!(keyOf, message) as ReturnType<KeyOf>
   }
 
-  schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
-    const schema = this.#of(message)?.schema ?? this.definitions.schemaOf(message)
-    if (schema !== undefined) this.#parsedWith.set(message, schema)
-    return schema
+  schemaOf(message: MessageExt): Parser | undefined {
+    return this.#of(message)?.schema ?? this.definitions.schemaOf(message)
   }
 
   #of(message: MessageExt): Registered | undefined {
     const byTag = this.#handlers.size === 0 ? undefined : this.#handlers.get(message.topic)
     if (byTag === undefined) return this.#fallback
     const others = byTag.get(SUB_ALL)
+    if (others?.onlyTags !== undefined) return others.onlyTags.includes(message.tags ?? '') ? others : this.#fallback
     // Reading the tag scans the message's properties.
     if (others !== undefined && byTag.size === 1) return others
     return byTag.get(message.tags ?? SUB_ALL) ?? others ?? this.#fallback
@@ -160,10 +161,12 @@ export class Listeners implements Schemas {
    */
   #checkParsed(message: MessageExt, target: Registered): void {
     const schema = target.schema ?? this.definitions.schemaOf(message)
-    if (this.#parsedWith.get(message) === schema) return
+    if (parsedWith.get(message) === schema) return
     const deserializer = schema ?? this.#deserializer
     Reflect.deleteProperty(message, 'value')
+    parsedWith.delete(message)
     if (deserializer !== undefined) Object.assign(message, { value: valueOf(deserializer, message) })
+    if (schema !== undefined) parsedWith.set(message, schema)
   }
 }
 

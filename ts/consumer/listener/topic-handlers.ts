@@ -1,6 +1,13 @@
 /** The handlers of a topic that is given by its definition. */
 import { InvalidArgumentError, quoted } from '../../errors.js'
-import type { SchemaKey, TagOf, TaggedMessage, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
+import type {
+  AnyTopic,
+  SchemaKey,
+  TagOf,
+  TaggedMessage,
+  TopicDefinition,
+  TopicMessage
+} from '../../message/typed-topic.js'
 import { unknownTag } from '../../message/typed-topic.js'
 import { bool, custom, readOptions } from '../../options.js'
 import { SUB_ALL } from '../subscription/subscription.js'
@@ -12,13 +19,13 @@ import type { OrderlyOptions } from './listeners.js'
  * What the handler for `'*'` gets: a message with one of the tags that have no handler. If the definition does not have
  * its tag, as with a newer sender, its `value` is undefined, and `body` and `json()` still read it.
  */
-export type FallbackMessage<Topic extends TopicDefinition, Handled extends string = never> =
+export type FallbackMessage<Topic extends AnyTopic, Handled extends string = never> =
   '*' extends SchemaKey<Topic>
     ? TopicMessage<Topic>
     : TopicMessage<Topic, Exclude<TagOf<Topic>, Handled>> | TaggedMessage<string | undefined, undefined>
 
 /** What the handler with this key gets. */
-export type HandledMessage<Topic extends TopicDefinition, Key extends string, Keys extends string> = Key extends '*'
+export type HandledMessage<Topic extends AnyTopic, Key extends string, Keys extends string> = Key extends '*'
   ? FallbackMessage<Topic, Keys>
   : TopicMessage<Topic, Key>
 
@@ -26,7 +33,7 @@ export type HandledMessage<Topic extends TopicDefinition, Key extends string, Ke
 type HandlerOrFallbackOrPartial<Tag extends string> = { readonly [Missing in Tag]: never }
 
 /** The handlers for these keys. Unless the subscription is partial, they have to cover the topic. */
-export type HandlersOf<Topic extends TopicDefinition, Keys extends string, IsPartial, Context> = {
+export type HandlersOf<Topic extends AnyTopic, Keys extends string, IsPartial, Context> = {
   readonly [Key in Keys]: (message: HandledMessage<Topic, Key, Keys>, context: Context) => unknown
 } & ([IsPartial] extends [true]
   ? unknown
@@ -71,8 +78,18 @@ export function coverTopic(
   }
 }
 
-/** @throws InvalidArgumentError if a handler has a schema of its own, which would contradict the definition */
-export function checkNoSchemas({ name }: TopicDefinition, handlers: TopicHandlers | undefined): void {
-  if (![...(handlers?.values() ?? [])].some(({ schema }) => schema !== undefined)) return
-  throw new InvalidArgumentError(`the definition of topic ${name} has the schemas; pass each handler as a function`)
+/**
+ * Binds handlers to the types of their topic. A retry passes no filter in pull mode, so it may have a tag that the
+ * group subscribed to earlier, which a handler that is typed by the filter must not get.
+ *
+ * @param selected the tags of the filter; empty if it names none
+ * @throws InvalidArgumentError if a handler has a schema of its own, which would contradict the definition
+ */
+export function typedHandlers({ name }: AnyTopic, handlers: TopicHandlers, selected: readonly string[]): TopicHandlers {
+  if ([...handlers.values()].some(({ schema }) => schema !== undefined)) {
+    throw new InvalidArgumentError(`the definition of topic ${name} has the schemas; pass each handler as a function`)
+  }
+  const only = handlers.get(SUB_ALL)
+  if (only === undefined || selected.length === 0) return handlers
+  return new Map([[SUB_ALL, { ...only, onlyTags: selected }]])
 }

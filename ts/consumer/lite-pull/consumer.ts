@@ -11,7 +11,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
-import type { NameOr, TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic, NameOr } from '../../message/typed-topic.js'
 import { nameOf } from '../../message/typed-topic.js'
 import { isDate, isMap } from '../../realm.js'
 import { MAX_TIMER_MS } from '../../options.js'
@@ -29,13 +29,11 @@ import { TopicWatch } from './topic-watch.js'
 import type { MessagesOptions } from './message-loop.js'
 import { MessageLoop } from './message-loop.js'
 import { MessageStream } from './message-stream.js'
-import { SUB_ALL } from '../subscription/subscription.js'
 import type { Received } from '../config/deserializer.js'
 import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
-import type { FilterOf, TagFilter } from '../subscription/defined-topics.js'
+import type { FilterOf } from '../subscription/defined-topics.js'
 import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
-import type { MessageSelector } from '../subscription/message-selector.js'
 
 /**
  * A member of a consumer group that delivers messages on demand: to a loop, a stream or `poll()`
@@ -102,22 +100,19 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * Subscribes to a topic, before or after `start()`. Its queues are distributed among the group's members, which must
    * have the same subscriptions. A second call for the same topic replaces the first.
    *
+   * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a
+   *   message its type
    * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}
    * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after {@link assign}
    */
-  subscribe(topic: string, expression?: string | null | MessageSelector): void
-  /**
-   * Subscribes to a topic from {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a message its type.
-   */
-  subscribe<Topic extends TopicDefinition = TopicDefinition>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void
-  subscribe(topic: string | TopicDefinition, expression: TagFilter<string> = SUB_ALL): void {
+  subscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void {
     this.#queues.subscribe(subscriptionOf(this.#config, topic, expression))
     this.#definitions.set(topic, this.#config.namespace)
   }
 
   /** Ends the subscription to a topic. */
-  unsubscribe(topic: string | TopicDefinition): void {
+  unsubscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>): void {
     this.#queues.forget(nameOf(topic))
   }
 
@@ -137,16 +132,14 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * Filters the messages of a topic whose queues you {@link assign}. Call it before `start()`.
    *
    * @param expression see {@link subscribe}
+   * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies
    * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after `start()` or {@link subscribe}
    */
-  setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void
-  /** The same for a topic from {@link defineTopic}, whose schemas parse the bodies. */
-  setSubExpressionForAssign<Topic extends TopicDefinition = TopicDefinition>(
+  setSubExpressionForAssign<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     expression: FilterOf<Topic>
-  ): void
-  setSubExpressionForAssign(topic: string | TopicDefinition, expression: TagFilter<string>): void {
+  ): void {
     this.#membership.lifecycle.checkFresh()
     this.#queues.filter(subscriptionOf(this.#config, topic, expression))
     this.#definitions.set(topic, this.#config.namespace)
@@ -344,7 +337,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   }
 
   /** Fetches the readable queues of a topic from a name server. @throws RouteError if there are none */
-  async fetchMessageQueues(topic: string | TopicDefinition): Promise<MessageQueue[]> {
+  async fetchMessageQueues<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>): Promise<MessageQueue[]> {
     checkTopic(nameOf(topic))
     const { namespace } = this.#config
     const queues = await fetchSubscribeQueues(
@@ -361,8 +354,8 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    *
    * @throws InvalidArgumentError if the topic or the listener is invalid
    */
-  async registerTopicMessageQueueChangeListener(
-    topic: string | TopicDefinition,
+  async registerTopicMessageQueueChangeListener<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
     listener: TopicMessageQueueChangeListener
   ): Promise<void> {
     checkTopic(nameOf(topic))

@@ -7,7 +7,7 @@ import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import type { ByTopic, NameOr, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
+import type { AnyTopic, ByTopic, TopicMessage } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
 import type { Received } from '../config/deserializer.js'
 import { withPushDefaults } from '../config/options.js'
@@ -56,7 +56,7 @@ const SUBSCRIBE_OPTIONS = { from: custom<LiteTopicStart | undefined>(undefined, 
 // oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- `definePaused()` implements the interface
 export class LiteTopicConsumer<
   Value = unknown,
-  Topic extends TopicDefinition = TopicDefinition
+  Topic extends AnyTopic = AnyTopic
 > extends GroupConsumer<LiteTopicConsumerConfig> {
   readonly #membership: Membership<LiteTopicConsumerConfig>
   readonly #definitions = new DefinedTopics()
@@ -77,7 +77,10 @@ export class LiteTopicConsumer<
    * @param registry where client instances live; for tests
    * @throws ConfigError if an option is unknown or invalid; InvalidArgumentError if the topic is invalid
    */
-  constructor(options: LiteTopicConsumerOptions<Value, NameOr<Topic>>, registry: ClientRegistry = clientRegistry) {
+  constructor(
+    options: LiteTopicConsumerOptions<Value, string | ByTopic<Topic, string, Topic>>,
+    registry: ClientRegistry = clientRegistry
+  ) {
     const config = readLiteTopicConsumerOptions(options)
     const membership = new Membership('consumer of lite topics', config, registry, {
       config: () => withPushDefaults({ ...config, consumeMode: 'POP' }),

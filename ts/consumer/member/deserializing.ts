@@ -6,7 +6,7 @@ import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import { valueOf } from '../../message/schema.js'
+import { parsedWith, valueOf } from '../../message/schema.js'
 import type { Schemas } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
 import type { PushConsumerConfig } from '../config/options.js'
@@ -34,6 +34,7 @@ export function readValue(
   const schema = schemas?.hasSchemas === true ? schemas.schemaOf(message) : undefined
   const deserializer = schema ?? common
   if (deserializer === undefined) return undefined
+  if (schema !== undefined) parsedWith.set(message, schema)
   try {
     Object.assign(message, { value: valueOf(deserializer, message) })
     return undefined

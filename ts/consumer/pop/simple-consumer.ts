@@ -7,7 +7,7 @@ import { ServiceState } from '../../client/service-state.js'
 import { ClientStateError, InvalidArgumentError, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import type { NameOr, TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic, NameOr } from '../../message/typed-topic.js'
 import { nameOf } from '../../message/typed-topic.js'
 import { MAX_TIMER_MS, int, optionalInt, readOptions, timeMs } from '../../options.js'
 import { timers } from '../../timers.js'
@@ -20,15 +20,13 @@ import { Membership } from '../member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from '../member/hooks.js'
 import { DEAD_LETTER } from '../member/send-back.js'
 import { callersOf } from '../queues/call-stack.js'
-import { SUB_ALL } from '../subscription/subscription.js'
 import type { SimpleConsumerConfig, SimpleConsumerOptions } from './options.js'
 import { readSimpleConsumerOptions } from './options.js'
 import type { ReceiveRequest } from './receives.js'
 import { Receives } from './receives.js'
 import { MAX_POP_MESSAGES } from './requests.js'
-import type { FilterOf, TagFilter } from '../subscription/defined-topics.js'
+import type { FilterOf } from '../subscription/defined-topics.js'
 import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
-import type { MessageSelector } from '../subscription/message-selector.js'
 
 /** Options of `SimpleConsumer#receive()`. */
 export interface ReceiveOptions {
@@ -114,21 +112,18 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members of
    * a group must have the same subscriptions.
    *
+   * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a
+   *   message its type
    * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}
    * @throws InvalidArgumentError if the topic or the expression is invalid
    */
-  subscribe(topic: string, expression?: string | null | MessageSelector): void
-  /**
-   * Subscribes to a topic from {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a message its type.
-   */
-  subscribe<Topic extends TopicDefinition = TopicDefinition>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void
-  subscribe(topic: string | TopicDefinition, expression: TagFilter<string> = SUB_ALL): void {
+  subscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void {
     this.#membership.subscribe(subscriptionOf(this.#config, topic, expression))
     this.#definitions.set(topic, this.#config.namespace)
   }
 
   /** Ends the subscription to a topic. Messages that were already received can still be acknowledged. */
-  unsubscribe(topic: string | TopicDefinition): void {
+  unsubscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>): void {
     this.#membership.unsubscribe(nameOf(topic))
   }
 

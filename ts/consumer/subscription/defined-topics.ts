@@ -1,10 +1,12 @@
 import type { ClientConfig } from '../../client/client-config.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import { InvalidArgumentError, ProtocolError, quoted } from '../../errors.js'
+import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import type { Parser } from '../../message/schema.js'
+import { Refusal } from '../../message/schema.js'
 import type { Deserializer } from '../../message/serializer.js'
-import type { ByTopic, TagOf, TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic, GivenTopic, TagOf } from '../../message/typed-topic.js'
 import { isDefinition, nameOf, unknownTag } from '../../message/typed-topic.js'
 import type { Schemas } from '../config/deserializer.js'
 import type { MessageSelector } from './message-selector.js'
@@ -16,7 +18,7 @@ import { subscriptionTo } from './subscription.js'
 export type TagFilter<Tag extends string> = Tag | readonly Tag[] | '*' | null | MessageSelector
 
 /** The filter that goes with a topic's name, or with its definition. */
-export type FilterOf<Topic extends TopicDefinition> = ByTopic<
+export type FilterOf<Topic extends AnyTopic> = GivenTopic<
   Topic,
   string | null | MessageSelector,
   TagFilter<TagOf<Topic>>
@@ -29,8 +31,8 @@ export type FilterOf<Topic extends TopicDefinition> = ByTopic<
  */
 export function subscriptionOf(
   config: Pick<ClientConfig, 'namespace' | 'logger'>,
-  topic: string | TopicDefinition,
-  filter: TagFilter<string>
+  topic: string | AnyTopic,
+  filter: TagFilter<string> = null
 ): SubscriptionData {
   const isList = isDefinition(topic) && Array.isArray(filter)
   if (isList && (filter.length === 0 || !filter.every(tag => typeof tag === 'string' && tag.trim() !== ''))) {
@@ -49,7 +51,7 @@ export function subscriptionOf(
 }
 
 /** Received messages have their topic without the namespace, so none would match the definition. */
-export function checkWithoutNamespace({ name }: TopicDefinition, namespace: string | undefined): void {
+export function checkWithoutNamespace({ name }: AnyTopic, namespace: string | undefined): void {
   const plain = withoutNamespace(namespace, name)
   if (plain === name) return
   throw new InvalidArgumentError(`the definition of topic ${name} includes the client's namespace; name it ${plain}`)
@@ -60,31 +62,23 @@ const NO_VALUE: Deserializer<undefined> = { deserialize: () => undefined }
 /** The definitions that a consumer has subscribed with. They stay after `unsubscribe()`, for late retries. */
 export class DefinedTopics implements Schemas {
   hasSchemas = false
-  readonly #topics = new Map<string, (message: MessageExt) => Deserializer<unknown>>()
+  readonly #topics = new Map<string, (message: MessageExt) => Parser>()
 
   /**
    * @param topic as the application gave it. A name removes an earlier definition
    * @param takesUnknownTags whether a message whose tag has no schema is delivered without a value. Otherwise it is
    *   unreadable
    */
-  set(topic: string | TopicDefinition, namespace: string | undefined, takesUnknownTags = false): void {
+  set(topic: string | AnyTopic, namespace: string | undefined, takesUnknownTags = false): void {
     if (!isDefinition(topic)) return void this.#topics.delete(withoutNamespace(namespace, topic))
     this.hasSchemas = true
     const schemas = topic['~schemas']
-    const other = takesUnknownTags ? NO_VALUE : refusing(topic)
+    const other = takesUnknownTags ? NO_VALUE : new Refusal(({ tags }) => unknownTag(topic, tags))
     // Reading the tag scans the message's properties.
     this.#topics.set(topic.name, message => schemas.of(schemas.tags === undefined ? undefined : message.tags) ?? other)
   }
 
-  schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
+  schemaOf(message: MessageExt): Parser | undefined {
     return this.#topics.get(message.topic)?.(message)
-  }
-}
-
-function refusing({ name, '~schemas': { tags = [] } }: TopicDefinition): Deserializer<never> {
-  return {
-    deserialize() {
-      throw new ProtocolError(`its tag is none of those in the definition of topic ${name}: ${tags.join(', ')}`)
-    }
   }
 }

@@ -10,7 +10,7 @@ import { MessageConst, RESERVED_PROPERTIES, REPLY_MESSAGE_FLAG } from '../../mes
 import type { MessageBody, Serializer } from '../../message/serializer.js'
 import { serialize } from '../../message/serializer.js'
 import { holdsFailedMessages } from '../../message/topics.js'
-import type { ByTopic, SchemaKey, TaggedInit, TopicDefinition, TopicMessageInit } from '../../message/typed-topic.js'
+import type { AnyTopic, ByTopic, SchemaKey, TaggedInit, TopicMessageInit } from '../../message/typed-topic.js'
 import { definedMessage, isDefinition } from '../../message/typed-topic.js'
 import type { ProducerConfig } from '../options.js'
 
@@ -31,19 +31,24 @@ export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<
 }
 
 /** One message, for a topic's name or its definition. */
-export type OneMessage<Body, Topic extends TopicDefinition> =
+export type OneMessage<Body, Topic extends AnyTopic> =
   TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body>, WithoutBody | TagHint<Topic>>
 
 /** One message, or a batch. */
-export type Messages<Body, Topic extends TopicDefinition> =
+export type Messages<Body, Topic extends AnyTopic> =
   TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body> | MessageList<Body>, TopicMessageList<Topic> | TagHint<Topic>>
 
 /** The messages of `sendBatch()`. The compiler points at the wrong element only for an array. */
-export type ManyMessages<Body, Topic extends TopicDefinition> =
-  | Iterable<Sendable<Body> | TopicMessageInit<Topic> | KeepsTag>
-  | ByTopic<Topic, never, readonly OneMessage<Body, Topic>[]>
+export type ManyMessages<Body, Topic extends AnyTopic> =
+  | NamedMessages<Body>
+  | ByTopic<
+      Topic,
+      NamedMessages<Body>,
+      Iterable<Sendable<Body> | TopicMessageInit<Topic> | KeepsTag> | readonly OneMessage<Body, Topic>[]
+    >
+type NamedMessages<Body> = Iterable<Sendable<Body> | KeepsTag>
 
-interface TopicMessageList<Topic extends TopicDefinition> extends ReadonlyArray<TopicMessageInit<Topic>> {
+interface TopicMessageList<Topic extends AnyTopic> extends ReadonlyArray<TopicMessageInit<Topic>> {
   readonly tags?: never
 }
 
@@ -55,7 +60,7 @@ interface WithoutBody {
 }
 
 /** Makes it report a wrong or missing tag, instead of the body of some other tag. */
-type TagHint<Topic extends TopicDefinition> = '*' extends SchemaKey<Topic> ? never : MessageWithTag
+type TagHint<Topic extends AnyTopic> = '*' extends SchemaKey<Topic> ? never : MessageWithTag
 interface MessageWithTag {
   readonly topic: unknown
   readonly tags: never

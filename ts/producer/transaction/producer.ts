@@ -14,7 +14,7 @@ import { commitLogOffsetOf } from '../../message/message-id.js'
 import type { MessageBody } from '../../message/serializer.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
-import type { TopicDefinition } from '../../message/typed-topic.js'
+import type { AnyTopic, TopicDefinition } from '../../message/typed-topic.js'
 import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { ProducerOptions } from '../options.js'
 import type { EndTransactionHook } from '../hooks.js'
@@ -118,25 +118,25 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
    * @throws SendError, or any other error of `send()`, if the half message was not stored; the local transaction has
    *   not run
    */
-  sendMessageInTransaction<A, Topic extends TopicDefinition = TopicDefinition>(
+  sendMessageInTransaction<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<A, Promised<LocalTransactionOutcome>>,
     arg: A
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction<A, Topic extends TopicDefinition = TopicDefinition>(
+  sendMessageInTransaction<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<A>,
     arg: A
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction<Topic extends TopicDefinition = TopicDefinition>(
+  sendMessageInTransaction<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<undefined, Promised<LocalTransactionOutcome>>
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction<Topic extends TopicDefinition = TopicDefinition>(
+  sendMessageInTransaction<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<undefined>
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction<Topic extends TopicDefinition = TopicDefinition>(
+  sendMessageInTransaction<Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
     arg?: TransactionArgument
   ): Promise<TransactionSendResult>

@@ -65,7 +65,7 @@ describe('handlers by tag', () => {
     const listeners = new Listeners(1, { deserialize: () => 'common' })
     const message = tagged('email')
     set(listeners, { email: { schema: { deserialize: String }, handler } })
-    listeners.schemaOf(message)
+    assert.equal(listeners.dispatch([message], {}), '7')
     set(listeners, { email: { schema: { deserialize: Number }, handler } })
     assert.equal(listeners.dispatch([message], {}), 7)
     set(listeners, { email: handler })
