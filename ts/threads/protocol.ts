@@ -13,6 +13,8 @@ export interface Task {
   readonly url: string
   readonly name: string
   readonly message: PlainMessage
+  /** Why the message's `value` was left out. Reading it throws this. */
+  readonly withoutValue?: string | undefined
 }
 
 export type Outcome = { readonly result: unknown } | { readonly error: EncodedError }

@@ -8,12 +8,14 @@ import { encodeError } from './protocol.js'
 
 type Exports = Readonly<Record<string, unknown>>
 
-export default async function run({ url, name, message }: Task): Promise<Outcome> {
+export default async function run({ url, name, message, withoutValue }: Task): Promise<Outcome> {
   try {
     const handler = await load(url, name)
     // A Buffer arrives as a Uint8Array.
     const { buffer, byteOffset, byteLength } = message.body
-    const result = await handler({ ...message, body: Buffer.from(buffer, byteOffset, byteLength) })
+    const given = { ...message, body: Buffer.from(buffer, byteOffset, byteLength) }
+    if (withoutValue !== undefined) refuseValue(given, withoutValue)
+    const result = await handler(given)
     if (isError(result)) throw result
     // A clone would hide both from the consumer.
     checkNoGenerator(result)
@@ -21,6 +23,14 @@ export default async function run({ url, name, message }: Task): Promise<Outcome
   } catch (error) {
     return { error: encodeError(error) }
   }
+}
+
+function refuseValue(message: PlainMessage, reason: string): void {
+  Object.defineProperty(message, 'value', {
+    get() {
+      throw new ConfigError(reason)
+    }
+  })
 }
 
 /** A result that cannot be posted must not fail a job that has succeeded. Such a result is not a status, so `{}` can stand for it. */

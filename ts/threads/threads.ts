@@ -14,8 +14,10 @@ import { offTheClock } from '../consumer/listener/call-signals.js'
 import { drainedSignalOf } from '../consumer/queues/in-flight.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
+import { hasDefinedValue } from '../message/typed-topic.js'
 import type { OptionsInput } from '../options.js'
 import { int, optionalStr, readOptions } from '../options.js'
+import { lostClassOf } from './clone-damage.js'
 import type { Outcome, Task } from './protocol.js'
 import { decodeError } from './protocol.js'
 import { Turns } from './turns.js'
@@ -46,6 +48,9 @@ const IDLE_MS = 60_000
  * code and causes. A call that exceeds `consumeTimeout`, which includes loading the module in a new thread, has its thread terminated.
  * Each consumer has its own threads, which end with its shutdown. Calls from outside a consumer share threads that end when idle.
  *
+ * A clone does not keep classes such as `URL`. If a topic's definition has put one into `value`, reading `value` in the
+ * thread throws a ConfigError. With any other schema the function gets the clone, and the process emits one warning.
+ *
  * @param module a file URL, or a path, which is relative to the working directory
  * @throws InvalidArgumentError if the file does not exist
  * @throws ConfigError if an option is unknown or invalid
@@ -59,6 +64,23 @@ export function threadHandler(
   /** One pool for each consumer, keyed by the shutdown signal that all its calls share. */
   const pools = new WeakMap<AbortSignal, { piscina: Piscina<Task, Outcome>; turns: Turns }>()
   const neverAborted = new AbortController().signal
+  let hasWarned = false
+
+  function taskOf(received: MessageExt): Task {
+    const message = received.toObject()
+    const isDefined = hasDefinedValue(received)
+    const lost = isDefined || !hasWarned ? lostClassOf(message.value) : undefined
+    if (lost === undefined) return { url, name, message }
+    const reason =
+      `the value of a message of topic ${message.topic} contains an instance of ${lost}, which loses its class on ` +
+      'the way to a worker thread; let the schema return plain data, or parse the body in the thread'
+    if (isDefined) return { url, name, message: { ...message, value: undefined }, withoutValue: reason }
+    // Without a definition, programs may rely on the fields that survive.
+    hasWarned = true
+    process.emitWarning(reason)
+    return { url, name, message }
+  }
+
   return async (message, context = {}) => {
     const { signal = neverAborted, timeoutSignal = null } = context as Partial<CallContext>
     const drained = drainedSignalOf(signal)
@@ -69,7 +91,7 @@ export function threadHandler(
       pools.set(signal, pool)
     }
     const { piscina, turns } = pool
-    const task = { url, name, message: message.toObject() }
+    const task = taskOf(message)
     const turn = turns.take(message.brokerName)
     if (turn !== undefined) await (timeoutSignal === null ? turn : offTheClock(timeoutSignal, turn))
     const outcome = await piscina

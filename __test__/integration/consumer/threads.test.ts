@@ -10,7 +10,7 @@ import { after, before, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { z } from 'zod'
 import type { PushConsumerOptions, Server } from '../../../ts/index.js'
-import { Admin, ConsumeTimeoutError, PushConsumer, startServer } from '../../../ts/index.js'
+import { Admin, ConsumeTimeoutError, PushConsumer, defineTopic, startServer } from '../../../ts/index.js'
 import { threadHandler } from '../../../ts/threads/threads.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
@@ -42,6 +42,7 @@ export function fail() {
 }
 export const work = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
 export const measure = ({ body }) => ({ length: body.length })
+export const valueOf = ({ value }) => value
 export const scheduleOf = ({ schedule }) => schedule
 export async function* generate() {}
 export const observe = () => new (class { ['@@observable']() {} })()
@@ -169,6 +170,33 @@ describe('a thread handler', () => {
     await using consumer = await TestConsumer.start(server, { topic: 'Measured' })
     const [message] = await consumer.untilReceived(1)
     assert.deepEqual(await threadHandler(module, { export: 'measure' })(message!), { length: 4 })
+  })
+
+  it('is not given a value that has lost a class without being told', async t => {
+    class Money {
+      cents = 5
+    }
+    await using producer = await startProducer(server)
+    await producer.send({ topic: 'Cloned', body: 'null' })
+    await using consumer = await TestConsumer.start(server, { topic: 'Cloned' })
+    const message = (await consumer.untilReceived(1))[0]!
+    const handler = threadHandler(module, { export: 'valueOf' })
+    const warn = t.mock.method(process, 'emitWarning', () => undefined)
+
+    // As the option `deserializer` sets it.
+    Object.assign(message, { value: new Money() })
+    assert.deepEqual([await handler(message), await handler(message)], [{ cents: 5 }, { cents: 5 }])
+    assert.equal(warn.mock.callCount(), 1)
+    assert.match(String(warn.mock.calls[0]!.arguments[0]), /an instance of Money/)
+
+    const defined = (value: unknown) =>
+      defineTopic('Cloned', { serialize: String, deserialize: () => value }).read(message)
+    const kept = { at: new Date(0), ids: new Set([1n]), bytes: new Uint8Array(1), cycle: [] as unknown[] }
+    kept.cycle.push(kept)
+    assert.deepEqual(await handler(defined(kept)), kept)
+    await assert.rejects(handler(defined({ links: new Map([[1, new URL('file:///a')]]) })), /an instance of URL/)
+    await assert.rejects(handler(defined([new Money()])), { code: 'RMQ_CONFIG', message: /an instance of Money/ })
+    assert.deepEqual(await threadHandler(module, { export: 'measure' })(message), { length: 4 })
   })
 
   it('gets the schedule that sent the message', async () => {
