@@ -60,6 +60,26 @@ describe('the figures of a group', () => {
     })
   }
 
+  it('count a POP retry whose tag has left the subscription', async () => {
+    const options = {
+      topic: 'Narrowed',
+      consumerGroup: 'narrowed',
+      consumeMode: 'POP',
+      onError: () => undefined
+    } as const
+    await producer.send({ topic: 'Narrowed', tags: 'old', keys: 'job', body: 'x' })
+    {
+      const listener = () => Promise.reject(new Error('no'))
+      await using _ = await TestConsumer.start(server, { ...options, retry: { backoff: 1_500 }, listener })
+      await until('it has failed', async () => {
+        const [message] = await admin.messages.findByKey('Narrowed', 'job')
+        return (await admin.messages.status('Narrowed', { message: message! }))[0]?.state === 'retrying'
+      })
+    }
+    await using _ = await TestConsumer.start(server, { ...options, expression: 'new' })
+    await until('it is counted', async () => (await skipped('narrowed')) === 1)
+  })
+
   it('count what the filter of a broadcasting group has skipped', async () => {
     await admin.topics.create('Broadcast', { readQueueNums: 1, writeQueueNums: 1 })
     const options = { topic: 'Broadcast', consumerGroup: 'listeners', expression: 'a' }

@@ -9,15 +9,16 @@ use rocketmq_store::{GetResult, GetStatus};
 use crate::meta::topic::Topic;
 use crate::names;
 
-/// Counts what a read from `offset` has skipped. `records` are those that it has found.
+/// Counts what a read from `offset` has skipped. `records` are those that it has found. Call it only for a
+/// subscription with a filter, because the broker hides purged retries too.
 pub(crate) fn count(topic: &Topic, group: &str, queue_id: i32, offset: i64, result: &GetResult, records: &[u8]) {
     let read = offset..result.next_begin_offset;
     let has_read = matches!(result.status, GetStatus::Found | GetStatus::NoMatchedMessage);
     if !has_read || read.end - read.start <= result.count as i64 {
         return;
     }
-    // In these the broker hides messages for reasons of its own.
-    if names::pull_owner(topic.name()).is_some() || names::WAITING_TOPICS.contains(&topic.name()) {
+    // A tool's read of these leaves out the copies of removed messages.
+    if names::WAITING_TOPICS.contains(&topic.name()) {
         return;
     }
     topic.stats().count_queue(group, queue_id, |_, queue| {

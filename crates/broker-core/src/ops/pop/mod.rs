@@ -355,7 +355,7 @@ impl<'a> Reading<'a> {
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
         let (count, bytes) = (self.max_messages - first, self.max_bytes.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
-        let start = at;
+        let (start, counts_skips) = (at, self.moves_offsets && subscription.filter().is_some());
         let mut result = loop {
             let result = store
                 .get_before(waiters.confirmed(), name, queue_id, offset, count, bytes, filter, self.records)
@@ -367,7 +367,7 @@ impl<'a> Reading<'a> {
                 return Ok(offset);
             }
             let gap = Gap::passed(name, queue_id, offset, &result);
-            if self.moves_offsets {
+            if counts_skips {
                 skips::count(&topic.topic, group, queue_id, offset, &result, &[]);
             }
             offset = result.next_begin_offset.min(result.max_offset);
@@ -429,7 +429,7 @@ impl<'a> Reading<'a> {
             });
             at += size;
         }
-        if self.moves_offsets {
+        if counts_skips {
             skips::count(&topic.topic, group, queue_id, offset, &result, &self.records[start..]);
         }
         let next_offset = result.next_begin_offset;

@@ -231,7 +231,7 @@ pub(super) fn read_queue(
         screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
         if !pull.is_probe() {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
-            if pull.has_group {
+            if pull.has_group && permitted.subscription.filter().is_some() {
                 skips::count(&permitted.topic, group, queue_id, offset, &result, records);
             }
             // A group without an offset has missed nothing, except in its own retries.
