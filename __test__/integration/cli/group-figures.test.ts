@@ -69,8 +69,11 @@ describe('the figures of a group', () => {
     } as const
     await producer.send({ topic: 'Narrowed', tags: 'old', keys: 'job', body: 'x' })
     {
-      const listener = () => Promise.reject(new Error('no'))
-      await using _ = await TestConsumer.start(server, { ...options, retry: { backoff: 1_500 }, listener })
+      await using _ = await TestConsumer.start(server, {
+        ...options,
+        retry: { backoff: 1_500 },
+        listener: () => assert.fail('no')
+      })
       await until('it has failed', async () => {
         const [message] = await admin.messages.findByKey('Narrowed', 'job')
         return (await admin.messages.status('Narrowed', { message: message! }))[0]?.state === 'retrying'
