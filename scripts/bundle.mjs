@@ -46,10 +46,19 @@ const DEFERRING_MODULES = new Set([
   'consumer/lite-pull/consumer.js',
   'consumer/lite-topic/consumer.js',
   'consumer/pop/simple-consumer.js',
-  'consumer/push-consumer.js'
+  'consumer/push-consumer.js',
+  'http/gateway.js'
 ])
 /** Every module loads these on first use. Each takes a millisecond or more, and none is called for every send. */
-const DEFERRED_BUILT_INS = new Set(['node:crypto', 'node:dns/promises', 'node:fs/promises', 'node:net', 'node:tls'])
+const DEFERRED_BUILT_INS = new Set([
+  'node:crypto',
+  'node:dns/promises',
+  'node:fs/promises',
+  'node:http',
+  'node:https',
+  'node:net',
+  'node:tls'
+])
 
 const RELATIVE_REQUIRE = /\brequire\(["'](\.[^"']+)["']\)/g
 const RELATIVE_IMPORT = /\bimport\(["'](\.[^"']+)["']\)/g

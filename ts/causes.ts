@@ -70,6 +70,11 @@ export function quotaOf(remark: string): string | undefined {
   return /^\[QUOTA (\w+)\]/.exec(remark)?.[1]
 }
 
+/** Whether a slave has lost its master while it passed the request on, so that the master may have served it. */
+export function isLostForward(remark: string): boolean {
+  return remark.includes('could not forward the request to')
+}
+
 /** Whether a successful response to a commit says that the broker has ignored it, because a reset is pending. */
 export function isCommitIgnored(remark: string | undefined): boolean {
   return remark === 'Offset has been previously reset'

@@ -299,6 +299,8 @@ export type {
   ServerTlsOptions
 } from './server/security-options.js'
 export { Server, startServer } from './server/server.js'
+export { Gateway, startGateway } from './http/gateway.js'
+export type { GatewayOptions } from './http/options.js'
 export { Cluster, startCluster } from './cluster/cluster.js'
 export type { ClusterOptions } from './cluster/cluster.js'
 export type { ClusterNode } from './cluster/node.js'

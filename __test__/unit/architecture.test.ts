@@ -11,7 +11,7 @@ const LAYERS = [
   ['index'],
   ['cli', 'testing', 'telemetry', 'threads'],
   ['console', 'cluster'],
-  ['doctor', 'backup'],
+  ['doctor', 'backup', 'http'],
   ['producer', 'consumer', 'admin', 'server', 'store'],
   ['client', 'trace'],
   ['route'],

@@ -8,7 +8,7 @@ import { BrokerError } from '../errors.js'
 import { CONSUME_GROUP } from '../message/topics.js'
 import { counted } from '../format.js'
 import { ResponseCode } from '../remoting/request-code.js'
-import { jsonOf } from './message-json.js'
+import { jsonOf } from '../message/message-json.js'
 import { type Terminal, untilStopped } from './terminal.js'
 
 interface Options extends ConnectionFlags {

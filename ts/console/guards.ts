@@ -1,6 +1,6 @@
 import { timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import { isIP } from 'node:net'
+import { isServed } from '../http/hosts.js'
 
 /**
  * Protects the console against cross-site requests and DNS rebinding.
@@ -40,19 +40,6 @@ export function writeRefusal(headers: IncomingHttpHeaders, token: string | undef
   const wanted = Buffer.from(token)
   const isGiven = given.length === wanted.length && timingSafeEqual(given, wanted)
   return isGiven ? undefined : 'the console was restarted since this page was loaded: reload the page'
-}
-
-/**
- * Whether the Host header names this server. An attacker's DNS name can resolve to this machine, which would give their page the
- * console's origin. The port may differ, because tunnels and containers map it.
- */
-function isServed(host: string, address: string): boolean {
-  const name = /^(?:\[([^\]]+)\]|([^:]+))(?::\d+)?$/.exec(host)
-  const given = name?.[1] ?? name?.[2] ?? ''
-  if (given === address) return true
-  const isForAll = address === '0.0.0.0' || address === '::'
-  if (isForAll && isIP(given) !== 0) return true
-  return given === 'localhost' && (isForAll || address === '::1' || address.startsWith('127.'))
 }
 
 /** Sent with every response. */

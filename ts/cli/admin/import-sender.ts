@@ -7,7 +7,7 @@ import type { SendOptions } from '../../producer/types.js'
 import type { SendResult } from '../../client/send/result.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import { queueOfPriority } from '../../route/priority.js'
-import type { ImportedMessage } from '../message-json.js'
+import type { ImportedMessage } from '../../message/message-json.js'
 
 /** A line of the input, ready to be sent. */
 export interface ImportLine {

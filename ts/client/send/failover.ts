@@ -1,5 +1,13 @@
-import type { RocketMQError } from '../../errors.js'
-import { BrokerError, ConnectionError, TimeoutError } from '../../errors.js'
+import { isLostForward } from '../../causes.js'
+import {
+  AbortedError,
+  BrokerError,
+  ClientStateError,
+  ConnectionError,
+  ProtocolError,
+  RocketMQError,
+  TimeoutError
+} from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { Features } from '../broker-features.js'
 
@@ -52,4 +60,26 @@ export function precedesLaterSends(
 /** Whether a send waits for the broker after this error, until its timeout and without using up its retries. */
 export function waitsForBroker(error: RocketMQError): boolean {
   return error.outage || duringFailover.has(error)
+}
+
+/** The errors of sends with an attempt that may have been stored. */
+const inDoubt = new WeakSet<RocketMQError>()
+
+/** Notes that the send which ends with this error may have stored its message. */
+export function noteOutcomeUnknown(error: RocketMQError): void {
+  inDoubt.add(error)
+}
+
+/** Whether a send that has failed with this error may have stored its message all the same. */
+export function isOutcomeUnknown(error: unknown): boolean {
+  return error instanceof AbortedError || (error instanceof RocketMQError && inDoubt.has(error))
+}
+
+/**
+ * Whether the failure of an attempt leaves open if it was stored, although it is no lost response. A proxy responds
+ * with SYSTEM_ERROR also if the broker has not answered in time.
+ */
+export function leavesDoubt(error: RocketMQError): boolean {
+  if (!(error instanceof BrokerError)) return error instanceof ProtocolError || error instanceof ClientStateError
+  return (error.responseCode === ResponseCode.SYSTEM_ERROR && error.quota === undefined) || isLostForward(error.remark)
 }

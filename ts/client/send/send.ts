@@ -26,7 +26,15 @@ import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
 import { isLiteHalf, keyOf, msgIdOf, withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
-import { awaitFailover, isUnconfirmed, precedesLaterSends, suggestsFailover, waitsForBroker } from './failover.js'
+import {
+  awaitFailover,
+  isUnconfirmed,
+  precedesLaterSends,
+  suggestsFailover,
+  waitsForBroker,
+  leavesDoubt,
+  noteOutcomeUnknown
+} from './failover.js'
 import { addAttempt, noLiteTransactionsError, noTimersError, refusedConnection } from './failure.js'
 import { sendError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
@@ -101,6 +109,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   #dropsPriority = false
   #isProbe = false
   #mayHaveArrived = false
+  #isInDoubt = false
   #gotGoAway = false
   #hasWaitedForQuota = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
@@ -344,6 +353,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     }
     const wasSent = this.#stage === 'inFlight'
     if (wasSent && (mayHaveArrived(error) || isUnconfirmed(error))) this.#noteArrival()
+    if (wasSent && leavesDoubt(error)) this.#isInDoubt = true
     if (!isOverRate(error)) table.distrustTemplate(this.#content.topic)
     if (suggestsFailover(error)) this.#findMaster(error)
     // Such retries are a request each, so those of many batches can exceed what the client lets be in flight.
@@ -690,6 +700,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#deadline.unwatch()
     this.#admission.stopWaiting()
     this.#admission.attemptEnded(false)
+    if (error !== undefined && (this.#mayHaveArrived || this.#isInDoubt)) noteOutcomeUnknown(error)
     if (error !== undefined) bulk?.fail(error, this.serial || this.#sender.nextSerial())
     observer?.ended(error, result)
     if (signal !== undefined) stopListening(signal, this)

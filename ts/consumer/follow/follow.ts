@@ -83,7 +83,8 @@ export function follow(options: Given): AsyncIterableIterator<FollowedMessage> {
   }
 }
 
-function readFollowing(options: Given): Following {
+/** @throws as {@link follow} */
+export function readFollowing(options: Given): Following {
   if (typeof options !== 'object' || options === null) {
     throw new ConfigError(`follow() takes an object such as { namesrvAddr, topic }, not ${quoted(options)}`)
   }

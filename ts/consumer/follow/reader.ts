@@ -65,6 +65,8 @@ export class FollowReader implements Follower, AbortListener {
   /** When a reader from the end began, by the monotonic clock, until its first message. */
   #beganMs: number | undefined
   #responses = 0
+  /** Whether a name server has told the topic's route, or that it has none. */
+  #hasRoute = false
   #wake: (() => void) | undefined
   #error: Error | undefined
   #closing: Promise<void> | undefined
@@ -82,6 +84,23 @@ export class FollowReader implements Follower, AbortListener {
       this.#wake?.()
     })
     if (signal !== undefined) listenToAbort(signal, this)
+  }
+
+  /**
+   * Waits until every queue has responded or failed once, so that a refusal is known before any message is. Call it
+   * before `next()`.
+   *
+   * @returns the cursor before the first message; undefined if the reader was closed
+   */
+  async opened(): Promise<string | undefined> {
+    while (this.#closing === undefined) {
+      if (this.#error !== undefined) throw this.#error
+      this.#fetchIdle()
+      const isHeard = [...this.#unheard].every(turn => turn.hasFailed || !turn.isRouted)
+      if (this.#hasRoute && isHeard) return this.#stream.cursor.now()()
+      await new Promise<void>(resolve => (this.#wake = resolve))
+    }
+    return undefined
   }
 
   /** The next message; undefined once the reader is closed. */
@@ -121,6 +140,7 @@ export class FollowReader implements Follower, AbortListener {
         (this.#turns.get(mq.key) ?? this.#add(mq)).isRouted = true
     }
     this.#beginning = undefined
+    this.#hasRoute = true
     this.#wake?.()
   }
 

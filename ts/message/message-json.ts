@@ -1,10 +1,11 @@
 /** Messages as JSON Lines: what `--json` and `messages export` print, and what `messages import` reads. */
 import { isUtf8 } from 'node:buffer'
 import { quoted } from '../errors.js'
-import { parsePriority } from '../message/job-fields.js'
-import type { MessageExt } from '../message/message-ext.js'
-import type { MessageInit } from '../message/message.js'
-import { MessageConst, userProperties } from '../message/properties.js'
+import { parsePriority } from './job-fields.js'
+import type { MessageExt } from './message-ext.js'
+import type { MessageInit } from './message.js'
+import { MessageConst, userProperties } from './properties.js'
+import { bodyBytes } from './serializer.js'
 import { suggestion } from '../options.js'
 
 /** A message with its metadata. The body is text if it is UTF-8, and base64 otherwise. */
@@ -25,8 +26,12 @@ export function jsonOf(message: MessageExt): object {
     flag,
     ...(failure && { failure }),
     properties: Object.fromEntries(message.properties),
-    ...(isUtf8(body) ? { body: body.toString() } : { bodyBase64: body.toString('base64') })
+    ...bodyJson(body)
   }
+}
+
+export function bodyJson(body: Buffer): { body: string } | { bodyBase64: string } {
+  return isUtf8(body) ? { body: body.toString() } : { bodyBase64: body.toString('base64') }
 }
 
 const CONTENT_FIELDS = [
@@ -84,7 +89,7 @@ export function parseMessageLine(line: Buffer): ImportedMessage {
   } = fields as Partial<MessageInit>
   return {
     content: {
-      body: bodyOf(fields),
+      body: bodyBytes(bodyOf(fields)),
       tags,
       keys,
       orderingKey,
@@ -98,7 +103,7 @@ export function parseMessageLine(line: Buffer): ImportedMessage {
 }
 
 /** Fields that are null count as absent, as many tools write them. */
-function parseObject(text: string): Record<string, unknown> {
+export function parseObject(text: string): Record<string, unknown> {
   const expected = 'each line must be one JSON object, such as {"body":"hello"}'
   let value: unknown
   try {
@@ -108,14 +113,16 @@ function parseObject(text: string): Record<string, unknown> {
     throw new Error(`invalid JSON; ${expected}`)
   }
   if (!isObject(value)) throw new Error(expected)
-  return Object.fromEntries(Object.entries(value).filter(([, each]) => each !== null))
+  for (const name in value) if (value[name] === null) delete value[name]
+  return value
 }
 
-function isObject(value: unknown): value is object {
+function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-function bodyOf({ body, bodyBase64 }: Record<string, unknown>): Buffer {
+/** @throws Error unless a line has exactly one body */
+export function bodyOf({ body, bodyBase64 }: Record<string, unknown>): Buffer | string {
   if ((body === undefined) === (bodyBase64 === undefined))
     throw new Error('a message needs either "body" or "bodyBase64"')
   if (body !== undefined) {
@@ -123,7 +130,7 @@ function bodyOf({ body, bodyBase64 }: Record<string, unknown>): Buffer {
     if (typeof body !== 'string')
       throw new Error(`"body" must be a string; jq -c '.body |= tojson' converts JSON values`)
     if (/\p{Cs}/u.test(body)) throw new Error('"body" has an unpaired surrogate; use "bodyBase64" for binary data')
-    return Buffer.from(body)
+    return body
   }
   // Buffer.from() skips invalid characters.
   const bytes = Buffer.from(String(bodyBase64), 'base64')

@@ -1,0 +1,130 @@
+/** One request in progress, and the routes that serve those. */
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { ErrorReporter } from '../diagnostics.js'
+import type { Caller } from './callers.js'
+import type { GatewayConfig } from './options.js'
+import type { Parameters } from './parameters.js'
+import { Problem } from './problem.js'
+
+/** The bodies of all requests in progress may have this many bytes. */
+const MAX_HELD_BYTES = 256 * 1024 * 1024
+
+/** What is below `/v1/topics/{topic}`. */
+export interface Route {
+  readonly method: 'GET' | 'POST'
+  /** Such as `/groups/{group}/receive`. */
+  readonly path: string
+  readonly parameters: Parameters
+  /** Its OpenAPI operation, without the parameters of path and query, and without the responses that are problems. */
+  readonly operation: {
+    readonly operationId: string
+    readonly responses: object
+    readonly parameters?: readonly object[]
+    readonly [field: string]: unknown
+  }
+  /** Responds. What it throws becomes a problem by `problemOf()`. */
+  serve(call: Call): Promise<void>
+}
+
+/** What the calls of a gateway share. */
+export interface Shared {
+  readonly config: GatewayConfig
+  /** For the operator. */
+  readonly report: ErrorReporter
+  heldBytes: number
+  polls: number
+  streams: number
+  isClosing: boolean
+}
+
+/** What the path and the query of a request name. */
+export interface Target {
+  readonly topic: string
+  /** Empty unless its route has a group. */
+  readonly group: string
+  /** Without the `?`. */
+  readonly query: string
+}
+
+export class Call {
+  readonly shared: Shared
+  readonly request: IncomingMessage
+  readonly response: ServerResponse
+  readonly caller: Caller
+  readonly target: Target
+  #heldBytes = 0
+  #ended: AbortController | undefined
+
+  constructor(shared: Shared, request: IncomingMessage, response: ServerResponse, caller: Caller, target: Target) {
+    this.shared = shared
+    this.request = request
+    this.response = response
+    this.caller = caller
+    this.target = target
+  }
+
+  /** Fires when the caller has gone, or the gateway shuts down. It is made on first use, because a send needs none. */
+  get signal(): AbortSignal {
+    if (this.#ended !== undefined) return this.#ended.signal
+    this.#ended = new AbortController()
+    this.response.once('close', () => this.interrupt())
+    if (this.shared.isClosing || this.request.socket.destroyed) this.interrupt()
+    return this.#ended.signal
+  }
+
+  /** Ends a wait for messages. */
+  interrupt(): void {
+    this.#ended?.abort()
+  }
+
+  /** The request's body. @throws Problem if it is too large or encoded, or its caller has gone */
+  body(maxBytes: number): Promise<Buffer> {
+    const { request, shared } = this
+    const { 'content-encoding': encoding = 'identity', 'content-length': length } = request.headers
+    const tooLarge = (): Problem => new Problem('too-large', `the body may have ${maxBytes} bytes`)
+    if (encoding !== 'identity') throw new Problem('unsupported-encoding', 'send the body without Content-Encoding')
+    if (Number(length) > maxBytes) throw tooLarge()
+    return new Promise((resolve, reject) => {
+      const chunks: Buffer[] = []
+      const add = (chunk: Buffer): void => {
+        this.#heldBytes += chunk.length
+        shared.heldBytes += chunk.length
+        if (this.#heldBytes <= maxBytes && shared.heldBytes <= MAX_HELD_BYTES) return void chunks.push(chunk)
+        // The rest is read and discarded, because many clients read no response while they are still uploading.
+        request.off('data', add)
+        chunks.length = 0
+        reject(this.#heldBytes > maxBytes ? tooLarge() : new Problem('busy', 'it holds too many bodies; try again'))
+      }
+      request.on('data', add)
+      request.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)))
+      request.on('error', cause => reject(new Problem('invalid-request', 'the body was cut off', { cause })))
+    })
+  }
+
+  /** Its body no longer counts. */
+  release(): void {
+    this.shared.heldBytes -= this.#heldBytes
+    this.#heldBytes = 0
+  }
+
+  /** Responds with a result, which shows that a broker has accepted the caller. */
+  respond(status: number, value: unknown): void {
+    this.caller.isAccepted = true
+    respond(this.response, status, 'application/json', JSON.stringify(value))
+  }
+}
+
+/** Messages have users' text, which no browser may take for a page or a script. */
+export const COMMON_HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' }
+
+export function respond(
+  response: ServerResponse,
+  status: number,
+  type: string,
+  body: string,
+  more?: OutgoingHttpHeaders
+): void {
+  const length = Buffer.byteLength(body)
+  response.writeHead(status, { 'content-type': type, 'content-length': length, ...COMMON_HEADERS, ...more })
+  response.end(body)
+}

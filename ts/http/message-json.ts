@@ -1,0 +1,52 @@
+/** A message as callers get it. It leaves out the addresses of its sender and of a consumer that has failed at it. */
+import type { MessageExt } from '../message/message-ext.js'
+import { bodyJson } from '../message/message-json.js'
+import { MessageConst, userProperties } from '../message/properties.js'
+
+const STRING = { type: 'string' }
+const TIME = { type: 'integer', description: 'Milliseconds since 1970.' }
+
+export const MESSAGE_SCHEMA = {
+  type: 'object',
+  required: ['topic', 'msgId', 'keys', 'properties', 'storeTimestamp'],
+  properties: {
+    topic: STRING,
+    msgId: STRING,
+    tags: STRING,
+    keys: { type: 'array', items: STRING },
+    orderingKey: STRING,
+    liteTopic: STRING,
+    priority: { type: 'integer' },
+    properties: {
+      type: 'object',
+      additionalProperties: STRING,
+      description: 'Those of a CloudEvent begin with `CE_`.'
+    },
+    storeTimestamp: TIME,
+    failure: {
+      type: 'object',
+      description: 'Why its last attempt failed.',
+      required: ['name', 'message', 'timestamp'],
+      properties: { name: STRING, message: STRING, timestamp: TIME }
+    },
+    body: { type: 'string', description: 'The body, if it is UTF-8.' },
+    bodyBase64: { type: 'string', description: 'Any other body.' }
+  }
+}
+
+export function messageJson(message: MessageExt): object {
+  const { topic, msgId, tags, keys, liteTopic, priority, storeTimestamp, failure } = message
+  return {
+    topic,
+    msgId,
+    tags,
+    keys: keys?.split(' ').filter(key => key !== '') ?? [],
+    orderingKey: message.getProperty(MessageConst.SHARDING_KEY),
+    liteTopic,
+    priority,
+    properties: userProperties(message.properties),
+    storeTimestamp,
+    failure: failure && { name: failure.name, message: failure.message, timestamp: failure.timestamp },
+    ...bodyJson(message.body)
+  }
+}

@@ -1,0 +1,57 @@
+/** Sends the body of a request as one message. */
+import { quotedName } from '../../errors.js'
+import type { Route } from '../call.js'
+import { PRODUCER } from '../callers.js'
+import { readQuery } from '../parameters.js'
+import { invalid } from '../problem.js'
+import { NO_DATA, eventProperties } from './cloud-events.js'
+import { FIELDS, IDEMPOTENCY_KEY, checkPriority, idempotencyKey } from './fields.js'
+import { STORED_SCHEMA, sendProblem, storedOf } from './outcome.js'
+
+const content = { 'application/json': { schema: STORED_SCHEMA } }
+
+export const SEND_MESSAGE: Route = {
+  method: 'POST',
+  path: '/messages',
+  parameters: FIELDS,
+  operation: {
+    operationId: 'send',
+    summary: 'Send one message',
+    description: 'The headers `ce-*` of a CloudEvent in binary mode become the properties `CE_*`.',
+    parameters: [IDEMPOTENCY_KEY],
+    requestBody: {
+      description: 'The body of the message, of any type. Only that of a CloudEvent may be empty.',
+      required: true,
+      content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary', minLength: 1 } } }
+    },
+    responses: {
+      200: { description: 'An earlier send with this Idempotency-Key has stored it.', content },
+      201: { description: 'It is stored.', content },
+      202: { description: 'It is stored, but not flushed or replicated in time. `sendStatus` says which.', content }
+    }
+  },
+  async serve(call) {
+    const { request, target, caller } = call
+    const { topic } = target
+    const fields = readQuery(FIELDS, target.query)
+    checkPriority(fields)
+    const deduplicationId = idempotencyKey(request)
+    const event = eventProperties(request)
+    const properties = event === undefined ? fields.properties : merged(event, fields.properties)
+    const data = await call.body(call.shared.config.maxMessageSize)
+    const body = event !== undefined && data.length === 0 ? NO_DATA : data
+    const producer = await caller.client(PRODUCER)
+    try {
+      const stored = storedOf(await producer.send({ ...fields, topic, body, properties, deduplicationId }))
+      call.respond(stored.status, stored)
+    } catch (error) {
+      throw sendProblem(error, topic)
+    }
+  }
+}
+
+function merged(event: Map<string, string>, own: ReadonlyMap<string, string> = new Map()): Map<string, string> {
+  const twice = [...own.keys()].find(name => event.has(name))
+  if (twice !== undefined) throw invalid(`the property ${quotedName(twice)} is also an attribute of the CloudEvent`)
+  return new Map([...event, ...own])
+}
