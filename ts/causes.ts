@@ -100,3 +100,11 @@ export function denialOf(remark: string): Denial | undefined {
   if (denied !== null) return { cause: 'resource', kind: denied[1] ?? '', name: denied[2]! }
   return /no default permission|no permission/i.test(remark) ? { cause: 'noPermission' } : undefined
 }
+
+/** Whether a response with code NO_PERMISSION (16) is about who sent the request, not about what it asks for. */
+export function isUnauthenticated(remark: string): boolean {
+  // A denial of access quotes a name, which may have any word in it.
+  if (remark.includes('has no permission to access')) return false
+  const cause = denialOf(remark)?.cause
+  return remark.startsWith('authentication failed') || (cause !== undefined && cause !== 'noPermission')
+}

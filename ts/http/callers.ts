@@ -104,6 +104,9 @@ export class Callers {
     if (problem?.code !== 'unauthenticated' || caller.options.credentials === undefined) return
     caller.isAccepted = false
     this.#throttle.noteFailure(address)
+    // Its heartbeats would go on failing.
+    const [key] = [...this.#known].find(([, known]) => known === caller) ?? []
+    if (key !== undefined && caller.requests === 0) this.#drop(key)
   }
 
   async close(): Promise<void> {

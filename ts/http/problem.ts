@@ -1,5 +1,5 @@
 /** The gateway's errors, as RFC 9457 has them. Their texts are its own, because those of the client name inner addresses. */
-import { denialOf } from '../causes.js'
+import { denialOf, isUnauthenticated } from '../causes.js'
 import {
   BrokerError,
   BusyError,
@@ -126,18 +126,12 @@ function refusalOf(cause: BrokerError, subject: string): Problem {
 }
 
 function denialProblem(cause: BrokerError, subject: string): Problem {
-  const denial = denialOf(cause.remark)
-  switch (denial?.cause) {
-    case 'unsigned':
-      return new Problem('unauthenticated', 'the broker requires a user; send it with Basic authentication')
-    // One text for all, so that it does not tell which users exist.
-    case 'wrongSignature':
-    case 'unknownUser':
-    case 'disabledUser':
-      return new Problem('unauthenticated', 'the broker does not accept this user and password')
-    case 'resource':
-      return new Problem('forbidden', `the user needs a permission on ${denial.kind}${denial.name}`)
-    default:
-      return new Problem('forbidden', `the user's policies or the settings of ${subject} forbid this`, { cause })
+  // One text for all causes, so that it does not tell which users exist.
+  if (isUnauthenticated(cause.remark)) {
+    return new Problem('unauthenticated', 'the broker needs a valid user and password, sent with Basic authentication')
   }
+  const denial = denialOf(cause.remark)
+  if (denial?.cause === 'resource')
+    return new Problem('forbidden', `the user needs a permission on ${denial.kind}${denial.name}`)
+  return new Problem('forbidden', `the user's policies or the settings of ${subject} forbid this`)
 }
