@@ -22,6 +22,7 @@ import { retention } from './retention.js'
 import type { Scenario } from './runner/scenario.js'
 import { storeEngine } from './store/engine/scenario.js'
 import { store } from './store/scenario.js'
+import { gateway } from './gateway.js'
 import { tunnel } from './tunnel.js'
 import { workloads } from './workloads/scenario.js'
 
@@ -50,6 +51,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   backup,
   quotas,
   tunnel,
+  gateway,
   links,
   wire,
   memory

@@ -1,10 +1,10 @@
 /** Apache's gRPC SDKs on their default settings, each in a process that a driver in ../sdks controls. */
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { LineProcess } from '../../support/line-process.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { pipPackage } from '../../support/pip.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
 import { ownClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
@@ -20,20 +20,7 @@ export type SdkLanguage = (typeof SDK_LANGUAGES)[number] | 'Rust'
 export const javaSdkClassPath = (): Promise<string> => ownClassPath(join(drivers, 'java-sdk'))
 
 /** The PYTHONPATH of the SDK for Python; pip installs it on first use. */
-export async function pythonSdkPath(): Promise<string> {
-  const directory = join(repositoryRoot(), '.cache', PYTHON_SDK.replace('==', '-'))
-  if (existsSync(directory)) return directory
-  const partial = `${directory}.partial-${process.pid}`
-  mkdirSync(partial, { recursive: true })
-  console.error(`Installing ${PYTHON_SDK} with pip, once, into ${directory}`)
-  try {
-    await promisify(execFile)('python3', ['-m', 'pip', 'install', '--quiet', '--target', partial, PYTHON_SDK])
-    if (!existsSync(directory)) renameSync(partial, directory)
-  } finally {
-    rmSync(partial, { recursive: true, force: true })
-  }
-  return directory
-}
+export const pythonSdkPath = (): Promise<string> => pipPackage(PYTHON_SDK)
 
 /** The driver of the SDK for Go. Go fetches the modules on first use, and rebuilds it only after a change. */
 export async function goSdkDriver(): Promise<string> {

@@ -1,0 +1,31 @@
+/** Schemathesis generates requests from the gateway's OpenAPI file, and checks the responses against it. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { startGateway, startServer } from '../../ts/index.js'
+import { OwnedProcess, TemporaryDirectory } from '../support/owned.js'
+import { pipPackage } from '../support/pip.js'
+
+const CHECKS = [
+  'not_a_server_error',
+  'status_code_conformance',
+  'content_type_conformance',
+  'response_headers_conformance',
+  'response_schema_conformance',
+  'unsupported_method'
+]
+
+it('no response of the gateway is outside its OpenAPI file', { timeout: 900_000 }, async () => {
+  const packages = await pipPackage('schemathesis==4.32.5')
+  using directory = new TemporaryDirectory()
+  await using server = await startServer()
+  await using gateway = await startGateway({ namesrvAddr: server.nameServerAddress })
+  const words = ['run', `${gateway.url}/openapi.json`, '--checks', CHECKS.join(), '--seed', '1', '--max-examples', '50']
+  // A stream never ends, and a receive waits for up to 20 seconds.
+  const limits = ['--exclude-operation-id', 'follow', '--request-timeout', '30', '--workers', '4']
+  const run = new OwnedProcess('python3', [join(packages, 'bin', 'schemathesis'), ...words, ...limits], {
+    cwd: directory.path,
+    env: { ...process.env, PYTHONPATH: packages }
+  })
+  assert.equal(await run.exited(), 0, run.output)
+})
