@@ -18,8 +18,6 @@ const SUBJECTS = new Set([
   '--as',
   '--output'
 ])
-/** Whoever gives two of these wants both. Any other flag may override one that a wrapper script has put first. */
-const NOT_OVERRIDDEN = new Set([...SUBJECTS, '--tags', '--keys', '--queue', '--prefix', '--actions', '--from', '--to'])
 /** An empty value of these overrides their variable. */
 const MAY_BE_EMPTY = new Set(['--namespace', '--namespace-v2'])
 
@@ -102,6 +100,7 @@ function* checkValues(command: Command, given: readonly Given[]): Generator<stri
   }
 }
 
+/** A later flag may override one that a wrapper script has put first, so a repeat is no error. */
 function* checkRepeats(given: readonly Given[]): Generator<string> {
   const earlier = new Map<string, Given>()
   for (const { option, value } of given.filter(each => !each.option.variadic)) {
@@ -113,8 +112,6 @@ function* checkRepeats(given: readonly Given[]): Generator<string> {
     earlier.set(key, { option, value })
     if (last === undefined || (last.option === option && last.value === value)) continue
     if (last.option !== option) yield `${flag} overrides ${last.option.long}`
-    else if (NOT_OVERRIDDEN.has(flag))
-      throw new Error(`${flag} can be given only once; usage: ${option.flags}, ${option.description}`)
     else yield `${flag}${name} is given more than once, and only the last one applies`
   }
 }

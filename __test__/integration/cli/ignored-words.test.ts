@@ -106,7 +106,7 @@ describe('every command', () => {
     for (const { command, option, flag } of flags.filter(each => !each.option.variadic)) {
       const [first, second] = samplesFor(option)
       const words = [...lineOf(command, option), flag, first!, flag, second!]
-      assert.match(await complaintOf(words), new RegExp(`${flag}.* (only once|more than once)`), words.join(' '))
+      assert.match(await complaintOf(words), new RegExp(`${flag}.* more than once`), words.join(' '))
     }
   })
 
@@ -126,7 +126,7 @@ describe('a command line', () => {
   for (const [line, expected] of [
     ['acl -n a:1 ls', /^rocketmq-native: the subcommand comes before the flags: rocketmq-native acl ls /],
     ['acl ls ls', /^$/],
-    ['consume -t A -t B', /^rocketmq-native: --topic can be given only once/],
+    ['consume -t A -t B', /^warning: --topic is given more than once/],
     ['consume -t A -t A', /^$/],
     ['consume -t A -g --from-first', /^rocketmq-native: -g, --group <group> has no value before --from-first/],
     ['send -t A --tags=--count x', /^$/],
@@ -172,7 +172,8 @@ describe('against a broker', () => {
   })
 
   it('a word that matches nothing is named', async () => {
-    assert.equal((await run('config unset fileReservedTime')).stderr, 'warning: no setting has "unset" in its name\n')
+    assert.equal((await run('config show fileReservedTime')).stderr, 'warning: no setting has "show" in its name\n')
+    await fails('config unset fileReservedTime', /cannot be unset/)
     assert.equal((await run('acl ls nobody')).stderr, 'warning: user nobody does not exist\n')
     assert.match((await run('quotas set -t Nope --max-bytes 1GiB')).stderr, /^warning: topic Nope does not exist/)
   })
