@@ -21,7 +21,7 @@ const SIGNAL_RELAY = `data:text/javascript,process.on('message', name => process
  * Servers have one log for the whole process, `lite tail` would share the connections of the test's `follow()`, and
  * `demo` measures its process.
  */
-const PROCESS_COMMANDS = /^(broker|namesrv|console|demo|lite tail)\b/
+const PROCESS_COMMANDS = /^(broker|namesrv|console|gateway|demo|lite tail)\b/
 /** Only a kill ends `--watch`, and AWS's SDK reads the environment of the process. */
 const PROCESS_ARGUMENTS = /^(--watch|s3:)/
 

@@ -77,6 +77,13 @@ export function duration(text: string): number {
   return ms
 }
 
+/** A duration from 1 ms to 12 hours, in milliseconds. */
+export function timeLimit(text: string): number {
+  const ms = duration(text)
+  if (ms < 1 || ms > 12 * SPANS_MS.h) throw new InvalidArgumentError('It must be from 1ms to 12h.')
+  return ms
+}
+
 /**
  * Parses a time into milliseconds since the epoch: `now`, `10m` ago (s, m, h, d), `10:30` within the last 24 hours, an ISO 8601 or
  * mqadmin date (`2026-12-31#10:30:00:000` or `20261231103000`; local unless it has a zone), or the number itself.

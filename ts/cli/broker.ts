@@ -10,6 +10,7 @@ import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
 import { addConsoleOptions, startConsole } from './console.js'
+import { type GatewayFlags, type ServedGateway, addGatewayOptions } from './gateway.js'
 import { noEffect } from './ignored-words.js'
 import { RecoveryDisplay } from './recovery-display.js'
 import {
@@ -25,7 +26,7 @@ import { counted, grouped } from '../format.js'
 import { type Terminal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
-interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
+interface Options extends ConsoleCommandOptions, GatewayFlags, TlsFlags, LogFlags {
   readonly port?: number
   readonly nameServerPort: number
   readonly grpcPort?: number
@@ -125,6 +126,7 @@ export function brokerCommand(terminal: Terminal): Command {
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   noEffect(command, ['--drain-timeout'], 'outside a cluster', isAlone)
   noEffect(command, ['--name-server-ca'], 'without -n, --peers or --join', hasOwnNameServer)
+  addGatewayOptions(command, { port: 'off', connections: 'up to 256' })
   return addConsoleOptions(command, 'port of the web console, 0 for any free one (default: off)')
     .addHelpText('after', NOTES)
     .action((options: Options) => run(terminal, options))
@@ -178,22 +180,27 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     server.hasNameServer && options.peers === undefined
       ? forClients(server, options.advertise)
       : server.nameServerAddress
+  let gateway: ServedGateway | undefined
   let page: Console | undefined
   try {
     await secure?.writeClientScripts(nameServer)
+    gateway = await serveGateway(terminal, server, options, log)
     page = await serveConsole(terminal, server, options, secure)
   } catch (error) {
+    await gateway?.shutdown()
     await server.shutdown()
     throw error
   }
   log.warn([...server.warnings, ...ignoredNameServer(terminal, server, nameServer)])
-  printBanner(terminal, server, nameServer, page, secure)
+  printBanner(terminal, server, nameServer, { console: page?.url, gateway: gateway?.url }, secure)
   log.show()
   await Promise.race([untilStopped(stop), server.panicked])
   if (stop.aborted) {
     terminal.print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
     await drainBeforeStop(terminal, server.nodeBrokers, options.drainTimeout ?? 0)
   }
+  // Before the server, which its requests in flight still need.
+  await gateway?.shutdown()
   await page?.close()
   for (const line of shutdownLines(await server.shutdown())) terminal.print(line)
 }
@@ -208,6 +215,19 @@ function securityOptions(terminal: Terminal, options: Options): ServerOptions {
       auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv(terminal, 'ROCKETMQ'), aclFile } : undefined,
     nameServerCredentials: nodeCredentialsFromEnv(terminal)
   }
+}
+
+/** Starts the gateway, if a flag asks for it. It gets no credentials, since it acts as its callers. */
+async function serveGateway(
+  terminal: Terminal,
+  server: Server,
+  options: Options,
+  log: ServerLog
+): Promise<ServedGateway | undefined> {
+  if (!Object.keys(options).some(flag => flag.startsWith('gateway'))) return undefined
+  const { serveBrokerGateway } = await import('./broker-gateway.js')
+  const connection = { namesrvAddr: server.nameServerAddress, tls: clientTls(terminal, server, options) }
+  return serveBrokerGateway(terminal, options, connection, text => log.warn([text], 'gateway_warning'))
 }
 
 /** Starts the console, if a flag asks for it. */
@@ -232,24 +252,28 @@ async function serveConsole(
 /** The connection settings from the environment, or else those that reach this broker. */
 function consoleConnection(
   terminal: Terminal,
-  { security, hasNameServer }: Server,
+  server: Server,
   options: Options,
   secure: SecureSetup | undefined
 ): Connection {
-  const { credentials = secure?.admin, tls } = connectionOf({}, terminal.env)
-  if (security.requiresCredentials && (credentials === undefined || options.consoleLogin === undefined)) {
+  const { credentials = secure?.admin } = connectionOf({}, terminal.env)
+  if (server.security.requiresCredentials && (credentials === undefined || options.consoleLogin === undefined)) {
     throw new Error(
       credentials === undefined
         ? 'the console needs a user of this broker in ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY'
         : `the console acts as ${credentials.accessKey}, so it needs --console-login and ROCKETMQ_CONSOLE_PASSWORD`
     )
   }
+  return { credentials, tls: clientTls(terminal, server, options) }
+}
+
+/** The TLS settings from the environment, or else those that reach this broker. */
+function clientTls(terminal: Terminal, { security, hasNameServer }: Server, options: Options): Connection['tls'] {
+  const { tls } = connectionOf({}, terminal.env)
   // The server in this process needs no verification.
-  return {
-    credentials,
-    tls:
-      tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer || options.peers !== undefined })
-  }
+  return (
+    tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer || options.peers !== undefined })
+  )
 }
 
 /** Apache's broker registers with NAMESRV_ADDR. Here clients on the same machine set it too, so only -n does that. */
@@ -267,7 +291,7 @@ function printBanner(
   terminal: Terminal,
   server: Server,
   nameServer: string,
-  page: Console | undefined,
+  urls: Readonly<Record<'console' | 'gateway', string | undefined>>,
   secure: SecureSetup | undefined
 ): void {
   const { tlsMode, requiresCredentials } = server.security
@@ -282,7 +306,8 @@ function printBanner(
   if (server.grpcAddress !== undefined) terminal.print(`  gRPC          ${server.grpcAddress}`)
   if (server.metricsAddress !== undefined) terminal.print(`  metrics       http://${server.metricsAddress}/metrics`)
   terminal.print(`  data          ${resolve(server.dataDir)}`)
-  if (page !== undefined) terminal.print(`  console       ${page.url}`)
+  if (urls.console !== undefined) terminal.print(`  console       ${urls.console}`)
+  if (urls.gateway !== undefined) terminal.print(`  gateway       ${urls.gateway}`)
   if (requiresCredentials || tlsMode !== 'permissive') {
     terminal.print(`  security      TLS ${tlsMode}, ${requiresCredentials ? '' : 'no '}credentials required`)
   }

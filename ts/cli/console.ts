@@ -1,13 +1,11 @@
-import { readFileSync } from 'node:fs'
-import { isIP } from 'node:net'
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import type { Console, ConsoleOptions } from '../console/console.js'
 import { port } from './arguments.js'
 import type { Connection, ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { isLoopback } from '../doctor/loopback.js'
+import { httpsOf, ipAddress, printBanner } from './http-server.js'
 import { type Terminal, untilStopped } from './terminal.js'
-import { VERSION } from './version.js'
 
 /** Options of the console; `broker` has them too. */
 export interface ConsoleCommandOptions {
@@ -59,7 +57,8 @@ export async function startConsole(
   maxConnections?: number
 ): Promise<Console> {
   const { consolePort = DEFAULT_PORT, consoleHost: host = '127.0.0.1', consoleWrite: write = false } = options
-  const [login, https] = [loginOf(terminal, options), await httpsOf(terminal, options)]
+  const login = loginOf(terminal, options)
+  const https = await httpsOf(terminal, 'console', options.consoleCert, options.consoleKey)
   const { Admin } = await import('../admin/admin.js')
   const { Console } = await import('../console/console.js')
   // The page shows what fails.
@@ -82,45 +81,11 @@ function loginOf(terminal: Terminal, { consoleLogin: username }: ConsoleCommandO
   return { username, password }
 }
 
-async function httpsOf(
-  terminal: Terminal,
-  { consoleCert, consoleKey }: ConsoleCommandOptions
-): Promise<ConsoleOptions['https']> {
-  if (consoleCert === undefined && consoleKey === undefined) return undefined
-  if (consoleCert === undefined || consoleKey === undefined)
-    throw new Error('--console-cert and --console-key must be given together')
-  // Errors name the files, so the key itself must not get that far.
-  if (`${consoleCert}${consoleKey}`.includes('-----BEGIN'))
-    throw new Error('--console-cert and --console-key take file names')
-  const { createSecureContext } = await import('node:tls')
-  try {
-    const passphrase = terminal.env['ROCKETMQ_TLS_PASSPHRASE'] || undefined
-    const pair = { cert: readFileSync(consoleCert), key: readFileSync(consoleKey), passphrase }
-    createSecureContext(pair)
-    return pair
-  } catch (error) {
-    throw new Error(
-      `the console cannot use certificate ${consoleCert} with key ${consoleKey}: ${(error as Error).message}`,
-      { cause: error }
-    )
-  }
-}
-
 async function run(terminal: Terminal, options: ConsoleCommandOptions & ConnectionFlags): Promise<void> {
   const stop = terminal.stopSignal()
   terminal.ignoreOutputErrors()
   const page = await startConsole(terminal, options.nameServer, options, connectionOf(options, terminal.env))
-  terminal.print(`rocketmq-native ${VERSION}`)
-  terminal.print()
-  terminal.print(`  name server   ${options.nameServer.join(';')}`)
-  terminal.print(`  console       ${page.url}`)
-  terminal.print()
-  terminal.print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
+  printBanner(terminal, { 'name server': options.nameServer.join(';'), console: page.url })
   await untilStopped(stop)
   await page.close()
-}
-
-function ipAddress(text: string): string {
-  if (isIP(text) !== 0) return text
-  throw new InvalidArgumentError('It must be an IP address, 0.0.0.0 for all.')
 }

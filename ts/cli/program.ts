@@ -31,6 +31,7 @@ import { consumeCommand } from './consume.js'
 import { consoleCommand } from './console.js'
 import { demoCommand } from './demo.js'
 import { doctorCommand } from './doctor.js'
+import { gatewayCommand } from './gateway.js'
 import { addHelpCommand } from './help.js'
 import { addNamespaceFlag } from './namespace.js'
 import { namesrvCommand } from './namesrv.js'
@@ -58,6 +59,7 @@ Examples:
   const servers = [
     brokerCommand(terminal),
     namesrvCommand(terminal),
+    gatewayCommand(terminal),
     sendCommand(terminal),
     consumeCommand(terminal),
     demoCommand(terminal),

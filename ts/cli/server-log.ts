@@ -56,10 +56,10 @@ export class ServerLog {
     return log
   }
 
-  /** Prints the warnings of a server's start. */
-  warn(warnings: readonly string[]): void {
+  /** Prints warnings, by default those of a server's start. */
+  warn(warnings: readonly string[], event = 'startup_warning'): void {
     for (const message of this.#flags.logLevel === 'error' ? [] : warnings) {
-      if (this.#flags.logFormat === 'json') this.#add({ level: 'WARN', message, event: 'startup_warning' })
+      if (this.#flags.logFormat === 'json') this.#add({ level: 'WARN', message, event })
       else this.#terminal.printError(`warning: ${message}`)
     }
   }
