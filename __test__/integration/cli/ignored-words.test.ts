@@ -129,6 +129,8 @@ describe('a command line', () => {
     ['consume -t A -t B', /^rocketmq-native: --topic can be given only once/],
     ['consume -t A -t A', /^$/],
     ['consume -t A -g --from-first', /^rocketmq-native: -g, --group <group> has no value before --from-first/],
+    ['consume -t A --post-timeout 1s', /^warning: --post-timeout has no effect without --post\n$/],
+    ['consume -t A -g G --post url --json', /^warning: --json has no effect with --post\n$/],
     ['send -t A --tags=--count x', /^$/],
     ['send -t A -p a=1 -p b=2 x', /^$/],
     ['send -t A --encoding gbk x', /^warning: --encoding has no effect on a body/],

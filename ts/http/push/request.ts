@@ -1,0 +1,56 @@
+/** A message as an HTTP request. Its sender chooses its fields, so none may set or split a header. */
+import { retriesUsed } from '../../consumer/config/attempts.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { userProperties } from '../../message/properties.js'
+import { CONTENT_TYPE_PROPERTY, EVENT_HEADER, EVENT_PROPERTY, NO_DATA } from '../send/cloud-events.js'
+import { signatureHeaders } from './signature.js'
+
+export interface PushRequest {
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: Buffer
+}
+
+/** The request for one attempt of a message, signed with each key. */
+export function requestOf(message: MessageExt, keys: readonly Buffer[]): PushRequest {
+  const isEvent = message.getProperty(`${EVENT_PROPERTY}specversion`) !== undefined
+  const body = isEvent && message.body.equals(NO_DATA) ? Buffer.alloc(0) : message.body
+  // Dots separate the signed parts.
+  const id = headerText(message.msgId).replaceAll('.', '%2E')
+  const headers = signatureHeaders(keys, id, Date.now(), body)
+  headers['user-agent'] = 'rocketmq-native'
+  headers['content-length'] = String(body.length)
+  if (!isEvent) headers['content-type'] = 'application/octet-stream'
+
+  const fields = {
+    'rocketmq-topic': message.topic,
+    'rocketmq-tags': message.tags,
+    'rocketmq-keys': message.keys,
+    'rocketmq-ordering-key': message.orderingKey,
+    'rocketmq-attempt': String(retriesUsed(message) + 1)
+  }
+  for (const [name, value] of Object.entries(fields)) if (value !== undefined) headers[name] = headerText(value)
+
+  // They share one header, because the names of headers have no case and few characters.
+  const pairs: string[] = []
+  for (const [name, value] of Object.entries(userProperties(message.properties))) {
+    const header = isEvent ? eventHeader(name, value) : undefined
+    if (header === undefined) pairs.push(`${encodeURIComponent(name)}=${encodeURIComponent(value)}`)
+    else headers[header.name] = header.value
+  }
+  if (pairs.length > 0) headers['rocketmq-properties'] = pairs.join('&')
+  return { headers, body }
+}
+
+/** The header for a property of a CloudEvent; undefined if it is no valid attribute. */
+function eventHeader(name: string, value: string): { name: string; value: string } | undefined {
+  if (name === CONTENT_TYPE_PROPERTY) return /^[ -~]+$/.test(value) ? { name: 'content-type', value } : undefined
+  const attribute = name.slice(EVENT_PROPERTY.length)
+  if (!name.startsWith(EVENT_PROPERTY) || !/^[a-z\d]+$/.test(attribute) || attribute === 'datacontenttype')
+    return undefined
+  return { name: EVENT_HEADER + attribute, value: headerText(value) }
+}
+
+/** Percent-encodes as the HTTP binding of CloudEvents does: spaces, `"`, `%`, and all that is not printable ASCII. */
+function headerText(text: string): string {
+  return text.replaceAll(/[^!#$&-~]+/g, encodeURIComponent)
+}
