@@ -10,7 +10,7 @@ import { TemporaryDirectory } from '../support/owned.js'
 import { repositoryRoot } from '../support/repository.js'
 import { until } from '../support/until.js'
 import { ControlPlane } from './chart/control-plane.js'
-import type { CronJob, Service, StatefulSet } from './chart/objects.js'
+import type { CronJob, Deployment, Service, StatefulSet } from './chart/objects.js'
 import { PREVIOUS_RELEASE, PodRunner } from './chart/pod-runner.js'
 import { CHART, ON_S3, PASSWORDS, Release } from './chart/release.js'
 
@@ -35,6 +35,7 @@ const RESTORING = {
 }
 const ON_CLAIM = { location: 'mq', existingClaim: 'backups', schedule: '0 3 * * *' }
 const EXPOSED = { tunnel: on, outside: { domain: 'mq.example' } }
+const HTTPS_GATEWAY = { ...on, tls: { existingSecret: 'web' }, origins: ['https://shop.example'] }
 const QUICK = { replicaGroups: 1, drainTimeoutSeconds: 5 }
 
 const withPassword = (password: unknown) => ({ apply: { declaration: { users: { other: { password } } } } })
@@ -110,12 +111,20 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     const openOnClaim = { ...OPEN, ...ONE_NODE, backup: ON_CLAIM, restore: on }
     const balancer = { type: 'LoadBalancer', externalTrafficPolicy: 'Local', loadBalancerSourceRanges: ['10.0.0.0/8'] }
     const services = [
-      { ...others, ...EXPOSED, ipFamily: 'IPv6' },
+      { ...others, ...EXPOSED, gateway: HTTPS_GATEWAY, ipFamily: 'IPv6' },
+      { ...OPEN, gateway: { ...on, replicas: null, tls: null, service: null, hostNames: null, resources: null } },
       { tunnel: { ...on, service: { type: 'NodePort', nodePort: 30_876, annotations: { note: 'true' } } } },
       { ...OPEN, tunnel: { ...on, service: balancer }, outside: { ...EXPOSED.outside, service: balancer } }
     ]
     // `helm upgrade --reuse-values` passes none of the values that an earlier chart did not have.
-    const reused = { upgrade: null, tunnel: null, outside: null, ipFamily: null, platformAssignsIds: null }
+    const reused = {
+      gateway: null,
+      upgrade: null,
+      tunnel: null,
+      outside: null,
+      ipFamily: null,
+      platformAssignsIds: null
+    }
     for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others, openOnClaim, reused, ...services])
       await release.validate(await release.template(values))
 
@@ -151,6 +160,9 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       [{ backup: ON_CLAIM, restore: { snapshot: '2026-03-01' } }, /need restore\.enabled/],
       [{ ...OPEN, ...EXPOSED }, /would give everybody full access/],
       [{ tunnel: { ...on, service: { nodePort: 30_876 } } }, /needs the type NodePort/],
+      [{ ...OPEN, gateway: { ...on, service: { type: 'LoadBalancer' } } }, /would give everybody full access/],
+      [{ gateway: { origins: ['shop.example'] } }, /origins/],
+      [{ gateway: { ...HTTPS_GATEWAY, hostNames: ['mq.example'] } }, /hostNames has no effect/],
       [{ outside: { domain: 'mq.example:10911' } }, /domain/],
       [withPassword('in the open'), /password of user other/],
       [withPassword({ env: 'WITHOUT_SECRET' }), /password of user other/]
@@ -220,6 +232,30 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     const limitsOf = async (values: object) =>
       JSON.stringify(await release.template(values)).match(/(?<=backupMaxAgeHours=)\d+/g)
     assert.deepEqual([await limitsOf({}), await limitsOf(ON_S3), await limitsOf(weekly)], [null, ['26'], ['170']])
+  })
+
+  it("gives the gateway its Service's names or its certificate, and the nodes' CA, but no password", async t => {
+    const release = await prepare(t, 'gateway')
+    const deploymentOf = async (gateway: object) =>
+      (await release.template({ gateway })).find((each): each is Deployment => each.kind === 'Deployment')?.spec
+    assert.equal(await deploymentOf({}), undefined)
+
+    const plain = (await deploymentOf({ ...on, hostNames: ['mq.example'] }))!
+    const { args, env } = plain.template.spec.containers[0]!
+    const names = ['', '.gateway', '.gateway.svc', '.gateway.svc.cluster.local'].map(end => `mq-gateway${end}`)
+    assert.equal(plain.replicas, 2)
+    assert.deepEqual(
+      args.slice(1),
+      [...names, 'mq.example'].map(name => `--gateway-host-name=${name}`)
+    )
+    assert.deepEqual(
+      env.map(({ name }) => name),
+      ['NAMESRV_ADDR', 'ROCKETMQ_TLS_CA']
+    )
+    assert.doesNotMatch(JSON.stringify(plain), /mq-auth|tls\.key/)
+
+    const secured = JSON.stringify(await deploymentOf(HTTPS_GATEWAY))
+    assert.match(secured, /--gateway-cert=.*--gateway-origin=https:\/\/shop\.example.*"HTTPS".*"secretName":"web"/)
   })
 
   it('takes backups on a schedule, and starts from one only when all data is gone', async t => {

@@ -70,6 +70,10 @@ export interface StatefulSet extends KubernetesObject {
   readonly status: { observedGeneration?: number; updateRevision?: string }
 }
 
+export interface Deployment extends KubernetesObject {
+  readonly spec: { readonly replicas: number; readonly template: Pod }
+}
+
 export interface CronJob extends KubernetesObject {
   readonly spec: { readonly concurrencyPolicy: string; readonly jobTemplate: { spec: { template: Pod } } }
 }

@@ -39,6 +39,26 @@ outside:
     # LoadBalancer, or ClusterIP where that is routed to the clients.
     type: LoadBalancer
 
+# The HTTP gateway: the Deployment and the Service <name>-gateway, on port 9878. Each caller sends its own user and password.
+gateway:
+  enabled: false
+  replicas: 2
+  tls:
+    # A Secret with tls.crt and tls.key. Naming one turns HTTPS on. Restart the gateway's pods when it is renewed.
+    existingSecret: ''
+  # The origins whose web pages may call it, such as https://shop.example.com.
+  origins: []
+  # Without HTTPS, the names under which it is called besides those of its Service, such as the host of an Ingress.
+  hostNames: []
+  # It takes the same values as tunnel.service.
+  service:
+    type: ClusterIP
+  # Further flags of `rocketmq-native gateway`, such as --gateway-max-polls=20000.
+  extraArgs: []
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
 # The settings of broker.conf (docs/reference/settings.md). The chart sets addresses, ports, the data directory and credentials itself.
 config:
   # It identifies the queues to clients, so never change it after the first start.
@@ -176,7 +196,7 @@ antiAffinity:
   # topology.kubernetes.io/zone spreads the pods over zones.
   topologyKey: kubernetes.io/hostname
 
-# These apply to the Jobs' pods too.
+# These apply to the pods of the Jobs and the gateway too.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ''

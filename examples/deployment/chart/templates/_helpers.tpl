@@ -19,7 +19,7 @@ app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* The brokers' pods, without those of the Jobs. */}}
+{{/* The brokers' pods, without those of the Jobs and the gateway. */}}
 {{- define "rocketmq.selector" -}}
 app.kubernetes.io/name: rocketmq-native
 app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
@@ -60,7 +60,7 @@ backupMaxAgeHours=26
 {{- with .Values.apply.declaration }}{{ toYaml . }}{{ else }}{{ .Values.apply.file }}{{ end }}
 {{- end }}
 
-{{/* What the brokers' pods and those of the Jobs have in common. */}}
+{{/* What all pods have in common. */}}
 {{- define "rocketmq.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -91,14 +91,19 @@ securityContext: {{ toJson .Values.securityContext }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
-{{/* With these, every command reaches the nodes as the administrator. */}}
-{{- define "rocketmq.clientEnv" -}}
+{{/* With these, a command reaches the nodes. */}}
+{{- define "rocketmq.clusterEnv" -}}
 - name: NAMESRV_ADDR
   value: {{ include "rocketmq.namesrvAddr" . | quote }}
 {{- if .Values.tls.existingSecret }}
 - name: ROCKETMQ_TLS_CA
   value: /etc/rocketmq/tls/ca.crt
 {{- end }}
+{{- end }}
+
+{{/* With these, every command reaches the nodes as the administrator. */}}
+{{- define "rocketmq.clientEnv" -}}
+{{ include "rocketmq.clusterEnv" . }}
 {{- with .Values.auth }}
 {{- if .existingSecret }}
 - name: ROCKETMQ_ACCESS_KEY
@@ -110,7 +115,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 {{- end }}
 
-{{/* The volume `tls` of a Job, without the nodes' private key. */}}
+{{/* The volume `tls` of a client, without the nodes' private key. */}}
 {{- define "rocketmq.caVolume" -}}
 - name: tls
   secret:
@@ -176,7 +181,7 @@ waitSeconds: {{ dig "waitSeconds" 60 $given }}
 {{- fail "a LoadBalancer would give everybody full access: set auth.existingSecret, or the Service's loadBalancerSourceRanges" }}
 {{- end }}
 {{- if and .service.nodePort (eq $type "ClusterIP") }}
-{{- fail "tunnel.service.nodePort needs the type NodePort or LoadBalancer" }}
+{{- fail "a Service's nodePort needs the type NodePort or LoadBalancer" }}
 {{- end -}}
 type: {{ $type }}
 {{- range $key, $value := pick .service "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
