@@ -31,7 +31,6 @@ export function addPostOptions(command: Command): Command {
   // It has no parser, because Commander would echo an invalid URL with its secrets.
   const post = new Option('--post <url>', `post each message there instead, signed with ${SECRET}`)
   for (const option of [post, ...tuning]) command.addOption(option.helpGroup('Push to a URL:'))
-  const posts = (flags: PostFlags): boolean => flags.post !== undefined
   const tuningFlags = tuning.map(({ long }) => long!)
   noEffect(command, tuningFlags, 'without --post', (flags: PostFlags) => !posts(flags))
   noEffect(command, ['--json'], 'with --post', posts)
@@ -40,6 +39,10 @@ export function addPostOptions(command: Command): Command {
     if (posts(command.opts()) && command.getOptionValueSource('group') === 'default')
       throw new Error('--post needs a consumer group of its own: name one with -g')
   })
+}
+
+function posts({ post }: PostFlags): boolean {
+  return post !== undefined
 }
 
 /** Undefined without `--post`. @throws Error if the URL or a secret is invalid, and quotes neither */

@@ -72,8 +72,11 @@ export function addGatewayOptions(command: Command, defaults: { port: string; co
     new Option('--gateway-max-users <n>', 'most users with requests at a time (default: 100)').argParser(count)
   ]
   for (const option of options) command.addOption(option.helpGroup('HTTP gateway:'))
-  const hasCert = ({ gatewayCert }: GatewayFlags): boolean => gatewayCert !== undefined
   return noEffect(command, ['--gateway-host-name'], 'with --gateway-cert', hasCert)
+}
+
+function hasCert({ gatewayCert }: GatewayFlags): boolean {
+  return gatewayCert !== undefined
 }
 
 /**

@@ -35,6 +35,9 @@ async function serve(respond: (response: ServerResponse, call: number) => unknow
   return { url, calls, [Symbol.dispose]: () => server.close().closeAllConnections() }
 }
 
+const words = (topic: string, url: string, flags: string) =>
+  `consume -t ${topic} -g ${topic} --from-first --post ${url} ${flags}`.trim().split(' ')
+
 describe('rocketmq-native consume --post', () => {
   let server: Server
   let producer: Producer
@@ -48,8 +51,6 @@ describe('rocketmq-native consume --post', () => {
     await server.shutdown()
   })
   const env = () => ({ NAMESRV_ADDR: server.nameServerAddress, ROCKETMQ_WEBHOOK_SECRET: SECRETS.join(' ') })
-  const words = (topic: string, url: string, flags: string) =>
-    `consume -t ${topic} -g ${topic} --from-first --post ${url} ${flags}`.trim().split(' ')
   const send = (topic: string, fields: Partial<MessageInit> = {}) => producer.send({ topic, body: 'x', ...fields })
   const deadLetters = (group: string) =>
     until('there is a dead letter', async () => {

@@ -17,6 +17,8 @@ const ADMIN = { ROCKETMQ_ACCESS_KEY: 'admin', ROCKETMQ_SECRET_KEY: 'the-secret-o
 const MESSAGES = '/v1/topics/Orders/messages'
 const ANY_PORT = ['--gateway-port', '0']
 
+const broker = (data: string) => ['broker', '--port', '0', '--name-server-port', '0', '--data', data, ...ANY_PORT]
+
 async function served(command: Cli): Promise<{ url: string }> {
   await command.untilServing()
   return { url: /^ {2}gateway +(\S+)/m.exec(command.stdout)![1]! }
@@ -107,8 +109,6 @@ describe('rocketmq-native gateway', () => {
 })
 
 describe('rocketmq-native broker --gateway-port', () => {
-  const broker = (data: string) => ['broker', '--port', '0', '--name-server-port', '0', '--data', data, ...ANY_PORT]
-
   it('reaches a secured broker over TLS, and only as its callers', async () => {
     using data = new TemporaryDirectory()
     await using command = new Cli([...broker(data.path), '--secure'])
