@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { CLIENT_OPTIONS } from '../client/client-config.js'
 import { ClientStatus } from '../client/client-status.js'
-import { ServerError, toError } from '../errors.js'
+import { BusyError, ServerError, toError } from '../errors.js'
 import { readOptions } from '../options.js'
 import type { Route, Shared, Target } from './call.js'
 import { Call, respond } from './call.js'
@@ -50,6 +50,9 @@ export class Gateway implements AsyncDisposable {
       https === undefined ? createServer(SERVER_OPTIONS) : createHttpsServer({ ...SERVER_OPTIONS, ...https })
     this.#server.maxConnections = config.maxConnections
     this.#server.on('request', (request, response) => this.#handle(request, response))
+    this.#server.on('drop', () => {
+      report(new BusyError(`it has ${config.maxConnections} connections (maxConnections)`), 'accepting a connection')
+    })
     this.#server.on('clientError', refuseMalformed)
     this.#callers = new Callers(config, report)
   }
