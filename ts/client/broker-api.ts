@@ -367,7 +367,7 @@ export class BrokerApi {
   async consumerSendMessageBack(
     address: string,
     group: string,
-    message: MessageExt,
+    message: Pick<MessageExt, 'commitLogOffset' | 'topic' | 'brokerName'> & { readonly msgId?: string },
     retry: {
       delayLevel: number
       delayMs?: number | undefined

@@ -12,5 +12,10 @@ export function retriesUsed(message: MessageExt): number {
 
 /** Whether a message may have its current delivery, or the next one (`crates/broker-core/src/group/attempts.rs`). */
 export function hasAttempt(message: MessageExt, maxRetries: number, delivery: 'current' | 'next'): boolean {
-  return retriesUsed(message) + (delivery === 'next' ? 1 : 0) <= maxRetries
+  return allowsDelivery(retriesUsed(message), maxRetries, delivery)
+}
+
+/** As {@link hasAttempt}, by the retries that a message has used. */
+export function allowsDelivery(used: number, maxRetries: number, delivery: 'current' | 'next'): boolean {
+  return used + (delivery === 'next' ? 1 : 0) <= maxRetries
 }

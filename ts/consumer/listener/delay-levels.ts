@@ -31,16 +31,16 @@ export function retryDelays(
   return async (brokerName, ms) => {
     const address = instance.routes.masterAddress(brokerName)
     const maxMs = address === undefined ? undefined : instance.features.latest(address)?.maxRetryDelayMs
-    if (maxMs !== undefined && ms <= maxMs) return exact(ms)
+    if (maxMs !== undefined && ms <= maxMs) return exactDelay(ms)
     const levels = await levelsOf(brokerName)
-    return maxMs !== undefined && maxMs > Math.max(...levels) ? exact(maxMs) : { delayLevel: levelFor(levels, ms) }
+    return maxMs !== undefined && maxMs > Math.max(...levels) ? exactDelay(maxMs) : { delayLevel: levelFor(levels, ms) }
   }
 }
 
 type Delay = Pick<Retry, 'delayLevel' | 'delayMs'>
 
 /** The level is for a master of an earlier release, to which a slave may forward the request. */
-function exact(ms: number): Delay {
+export function exactDelay(ms: number): Delay {
   return { delayLevel: levelFor(DEFAULT_LEVELS, ms), delayMs: Math.ceil(ms) }
 }
 

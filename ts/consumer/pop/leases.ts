@@ -10,14 +10,15 @@ import type { Change, PopCheckpoint, PopRequests } from './requests.js'
  * Apache's broker identifies a checkpoint by its first offset and its time in milliseconds. If the old and the new one shared
  * both, the acknowledgement of the old one would also end the new one.
  */
-const MIN_CHECKPOINT_AGE_MS = 2
+export const MIN_CHECKPOINT_AGE_MS = 2
 
 /** An expiry depends on four clock readings, each in whole milliseconds. This covers their rounding. */
 const CLOCK_ROUNDING_MS = 5
 
 const EXPIRY_ADVICE = 'increase invisibleTimeMs, or move work that blocks the event loop to a worker thread'
 
-const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
+/** Hands a message back without counting an attempt. */
+export const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
 
 /**
  * The invisible time began at the broker, before the response travelled and perhaps waited for a flush. The estimate
@@ -194,6 +195,11 @@ export class Leases {
   /** The checkpoint of a message that is held or handed out. */
   checkpointOf(message: MessageExt): PopCheckpoint | undefined {
     return (this.#held.get(message) ?? this.#handedOut.get(message))?.checkpoint
+  }
+
+  /** How long a message that was handed out remains invisible, in milliseconds. */
+  remainingMs(message: MessageExt): number {
+    return this.#leaseOf(message).expiresAtMs - timers.now()
   }
 
   /** Changes the invisible time of a message that was handed out. */

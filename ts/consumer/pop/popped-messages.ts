@@ -45,8 +45,8 @@ export class PoppedMessages implements HeldMessages {
  * @throws ProtocolError if a record is malformed or belongs to no checkpoint
  */
 export function messagesOf(
-  member: GroupMember,
-  response: PopResponse,
+  member: Pick<GroupMember, 'retryTopic' | 'config'>,
+  response: Pick<PopResponse, 'records' | 'checkpoints' | 'redeliveries'>,
   decode: (records: Buffer) => Buffer
 ): Map<PopCheckpoint, MessageExt[]> {
   const { records, checkpoints, redeliveries } = response
@@ -82,7 +82,10 @@ export function messagesOf(
 }
 
 /** When Apache's broker moves a revived message itself, it records `%RETRY%group_topic` as the original topic. */
-function originalTopic({ retryTopic, config }: GroupMember, { topic }: MessageExt): string {
+function originalTopic(
+  { retryTopic, config }: Pick<GroupMember, 'retryTopic' | 'config'>,
+  { topic }: MessageExt
+): string {
   const isRevived = topic.startsWith(`${retryTopic}_`) || topic.startsWith(`${retryTopic}+`)
   return withoutNamespace(config.namespace, isRevived ? topic.slice(retryTopic.length + 1) : topic)
 }

@@ -87,6 +87,11 @@ export function isReadInOrder(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX)
 }
 
+/** The topic in which the broker has the messages of a checkpoint. */
+export function storedTopicOf({ topic, retryFlag }: PopCheckpoint, group: string): string {
+  return retryFlag === '0' ? topic : `${RETRY_PREFIX}${group}${retryFlag === '1' ? '_' : '+'}${topic}`
+}
+
 /** The POP requests of one consumer group (`impl/MQClientAPIImpl.java`, `remoting/protocol/header/ExtraInfoUtil.java`). */
 export class PopRequests {
   readonly #instance: ClientInstance
@@ -216,10 +221,10 @@ export class PopRequests {
 
   /** The header fields that identify one delivery of a message. */
   #handle(checkpoint: PopCheckpoint, offset: number): Record<string, string | number> {
-    const { brokerName, topic, retryFlag, queueId, startOffset, popTime, invisibleTime, reviveQueueId } = checkpoint
+    const { brokerName, retryFlag, queueId, startOffset, popTime, invisibleTime, reviveQueueId } = checkpoint
     return {
       consumerGroup: this.#group,
-      topic: retryFlag === '0' ? topic : `${RETRY_PREFIX}${this.#group}${retryFlag === '1' ? '_' : '+'}${topic}`,
+      topic: storedTopicOf(checkpoint, this.#group),
       queueId,
       offset,
       extraInfo: [startOffset, popTime, invisibleTime, reviveQueueId, retryFlag, brokerName, queueId, offset].join(' '),

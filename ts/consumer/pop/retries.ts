@@ -51,5 +51,10 @@ export class PopRetries {
 
 /** The delay of a message's next retry, unless its listener chose one. */
 export function retryDelayMs(options: RetryOptions, message: MessageExt, report: ErrorReporter): number {
-  return backoffOf(options, message, report) ?? defaultDelayMs(FIRST_DELAY_LEVEL + retriesUsed(message))
+  return backoffOf(options, message, report) ?? usualDelayMs(retriesUsed(message))
+}
+
+/** The delay of the next retry without a `backoff`, by the retries that a message has used. */
+export function usualDelayMs(used: number): number {
+  return defaultDelayMs(FIRST_DELAY_LEVEL + used)
 }
