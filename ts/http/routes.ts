@@ -3,10 +3,12 @@ import { checkTopic } from '../client/validators.js'
 import type { Route, Target } from './call.js'
 import { EVENTS } from './events.js'
 import { decoded } from './parameters.js'
+import { RECEIVE } from './receive/receive.js'
+import { SETTLE } from './receive/settle.js'
 import { SEND_BATCH } from './send/batch.js'
 import { SEND_MESSAGE } from './send/message.js'
 
-export const ROUTES: readonly Route[] = [SEND_MESSAGE, SEND_BATCH, EVENTS]
+export const ROUTES: readonly Route[] = [SEND_MESSAGE, SEND_BATCH, RECEIVE, SETTLE, EVENTS]
 
 const BY_PATH = new Map(ROUTES.map(route => [route.path, route]))
 const PATH = /^\/v1\/topics\/([^/]+)(?:\/groups\/([^/]+))?(\/\w+)$/

@@ -1,0 +1,197 @@
+/**
+ * The group members through which a caller's polls receive. Polls for one topic, group and filter share a member, which
+ * holds one pop at each broker for all of them.
+ */
+import { randomUUID } from 'node:crypto'
+import { abortable } from '../../client/abortable.js'
+import { clientRegistry } from '../../client/client-registry.js'
+import { ServiceState } from '../../client/service-state.js'
+import { retriesUsed } from '../../consumer/config/attempts.js'
+import { withPushDefaults } from '../../consumer/config/options.js'
+import { DeliveryHooks } from '../../consumer/lite-pull/delivery-hooks.js'
+import { Membership } from '../../consumer/member/membership.js'
+import { readSimpleConsumerOptions } from '../../consumer/pop/options.js'
+import type { ReceiveRequest } from '../../consumer/pop/receives.js'
+import { Receives } from '../../consumer/pop/receives.js'
+import type { HeldMessages } from '../../consumer/queues/arrivals.js'
+import { buildSubscriptionData } from '../../consumer/subscription/subscription.js'
+import { AbortedError, asRocketMQError, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { Caller, ClientKind } from '../callers.js'
+import { Problem } from '../problem.js'
+import type { Delivery, Place } from './handle.js'
+
+/** A member leaves its group after this long without a poll. Until then the brokers apply its filter to the group. */
+const IDLE_MS = 60_000
+/** For each caller. Every member has connections of its own. */
+const MAX_MEMBERS = 256
+
+export interface Poll extends ReceiveRequest {
+  readonly tags: string
+}
+
+export interface Delivered {
+  readonly message: MessageExt
+  readonly delivery: Delivery
+}
+
+/** The next poll may go to another gateway, so nothing is kept for it. */
+class Polls extends Receives {
+  #waiting = 0
+
+  override async receive(request: ReceiveRequest): Promise<MessageExt[]> {
+    this.#waiting++
+    try {
+      const messages = await super.receive(request)
+      // Another gateway may learn their outcome. With only its dead letters counted, `doctor` would say that all fail.
+      for (const message of messages) this.count(message, 'consumed')
+      return messages
+    } finally {
+      if (--this.#waiting === 0) this.receiver.cancel()
+      this.#handBackSurplus()
+    }
+  }
+
+  override take(messages: readonly MessageExt[], queue: HeldMessages): void {
+    super.take(messages, queue)
+    this.#handBackSurplus()
+  }
+
+  #handBackSurplus(): void {
+    if (this.#waiting === 0) this.receiver.leases.release(this.withdraw(Infinity))
+  }
+}
+
+class Member {
+  readonly place: Place
+  /** Its polls in progress. */
+  polls = 0
+  idle: NodeJS.Timeout | undefined
+  readonly #membership: Membership
+  readonly #started: Promise<Polls>
+
+  constructor({ options }: Caller, place: Place, tags: string) {
+    this.place = place
+    const subscription = buildSubscriptionData(place.topic, tags, Date.now())
+    const config = readSimpleConsumerOptions({
+      ...options,
+      // A client has one member of a group, and a broker refuses its whole heartbeat for one forbidden group.
+      instanceName: `gateway-${randomUUID()}`,
+      consumerGroup: place.group,
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
+    })
+    let polls: Polls
+    const membership: Membership = new Membership('gateway', config, clientRegistry, {
+      config: () => withPushDefaults({ ...config, consumeMode: 'POP' }),
+      kind: () => ({
+        consumeType: 'CONSUME_POP',
+        orderly: false,
+        createArrivals: member =>
+          (polls = new Polls(member, config, new DeliveryHooks(membership.hooks, place.group, config.namespace))),
+        createPopping: () => polls.receiver
+      })
+    })
+    membership.subscribe(subscription)
+    this.#membership = membership
+    this.#started = membership.lifecycle.start(undefined).then(() => polls)
+  }
+
+  async receive(poll: Poll): Promise<Delivered[]> {
+    const deadlineMs = performance.now() + poll.waitMs
+    const polls = await abortable('joining the group', this.#started, poll.signal)
+    const { error, leases } = polls.receiver
+    if (error !== undefined && !asRocketMQError(error).retryable) throw error
+    const messages = await polls.receive({ ...poll, waitMs: Math.max(0, Math.ceil(deadlineMs - performance.now())) })
+    return messages.map(message => ({
+      message,
+      delivery: {
+        checkpoint: leases.checkpointOf(message)!,
+        offset: message.queueOffsetNumber,
+        commitLogOffset: message.commitLogOffset.toNumber(),
+        retries: retriesUsed(message),
+        expiresAtMs: Math.floor(Date.now() + leases.remainingMs(message))
+      }
+    }))
+  }
+
+  /** Whether it is still of use after a poll has failed with this error. */
+  outlasts(error: unknown): boolean {
+    if (error instanceof AbortedError) return true
+    return this.#membership.lifecycle.state === ServiceState.RUNNING && asRocketMQError(error).retryable
+  }
+
+  /** Never rejects. */
+  async leave(): Promise<void> {
+    const { lifecycle } = this.#membership
+    clearTimeout(this.idle)
+    // The failure of a start was its polls'.
+    await this.#started.catch(() => undefined)
+    await lifecycle
+      .shutdown(undefined)
+      .catch((error: unknown) => lifecycle.status.report(toError(error), 'leaving a group'))
+  }
+}
+
+/** The members of a caller. */
+export class Members {
+  static readonly KIND: ClientKind<Members> = { start: async caller => new Members(caller) }
+
+  readonly #caller: Caller
+  readonly #known = new Map<string, Member>()
+  readonly #leaving = new Set<Promise<void>>()
+
+  private constructor(caller: Caller) {
+    this.#caller = caller
+  }
+
+  /** @throws AbortedError if the signal fires; Problem; what `SimpleConsumer#receive()` throws */
+  async receive(place: Place, poll: Poll): Promise<Delivered[]> {
+    const key = `${place.topic} ${place.group} ${poll.tags}`
+    const member = this.#known.get(key) ?? this.#add(key, place, poll.tags)
+    clearTimeout(member.idle)
+    member.polls++
+    try {
+      return await member.receive(poll)
+    } catch (error) {
+      // It would repeat a refused request in the background. The next poll starts afresh.
+      if (!member.outlasts(error) && this.#known.get(key) === member) this.#known.delete(key)
+      throw error
+    } finally {
+      if (--member.polls === 0) this.#rest(key, member)
+    }
+  }
+
+  async shutdown(): Promise<void> {
+    for (const key of this.#known.keys()) this.#drop(key)
+    await Promise.all(this.#leaving)
+  }
+
+  #add(key: string, place: Place, tags: string): Member {
+    const idle = [...this.#known].filter(([, member]) => member.polls === 0)
+    // A member with an earlier filter would compete with the new one.
+    const outdated = idle.filter(([, { place: its }]) => its.topic === place.topic && its.group === place.group)
+    const isFull = this.#known.size - outdated.length >= MAX_MEMBERS
+    if (isFull && idle.length === 0) {
+      throw new Problem('busy', `a user may poll ${MAX_MEMBERS} combinations of topic, group and tags at a time`)
+    }
+    const member = new Member(this.#caller, place, tags)
+    for (const [its] of isFull ? idle.slice(0, 1) : outdated) this.#drop(its)
+    this.#known.set(key, member)
+    return member
+  }
+
+  #rest(key: string, member: Member): void {
+    if (this.#known.get(key) === member) member.idle = setTimeout(() => this.#drop(key), IDLE_MS).unref()
+    else this.#leave(member)
+  }
+
+  #drop(key: string): void {
+    this.#leave(this.#known.get(key)!)
+    this.#known.delete(key)
+  }
+
+  #leave(member: Member): void {
+    const left: Promise<void> = member.leave().finally(() => this.#leaving.delete(left))
+    this.#leaving.add(left)
+  }
+}

@@ -1,0 +1,103 @@
+/** Receives messages by a long poll. */
+import { MAX_INVISIBLE_TIME_MS } from '../../consumer/config/options.js'
+import { MAX_POP_MESSAGES } from '../../consumer/pop/requests.js'
+import { SUB_ALL } from '../../consumer/subscription/subscription.js'
+import { AbortedError, toError } from '../../errors.js'
+import type { Call, Route } from '../call.js'
+import { respond } from '../call.js'
+import { messageJson } from '../message-json.js'
+import { readQuery, text, whole } from '../parameters.js'
+import { Problem, invalid } from '../problem.js'
+import { Brokers } from './brokers.js'
+import { HANDLE_SCHEMA, handleOf } from './handle.js'
+import { Members } from './members.js'
+import { Settlement } from './settlement.js'
+
+/** Proxies cut a connection that is silent for 30 s or more. */
+const MAX_WAIT_MS = 20_000
+const INVISIBLE_TIME_MS = 30_000
+const MAX_BODY_BYTES = 1_024
+
+const PARAMETERS = {
+  max: whole('The most messages to return. The default is 1.', 1, MAX_POP_MESSAGES),
+  waitMs: whole(`How long to wait if there are no messages. The default is ${MAX_WAIT_MS}.`, 0, MAX_WAIT_MS),
+  invisibleTimeMs: whole(
+    `How long the messages are hidden from the group. The default is ${INVISIBLE_TIME_MS}.`,
+    1_000,
+    MAX_INVISIBLE_TIME_MS
+  ),
+  tags: text('Only these tags, as in `paid || cancelled`. The group skips the other messages for good.')
+}
+
+const DELIVERY_SCHEMA = {
+  type: 'object',
+  required: ['handle', 'attempt'],
+  properties: { handle: HANDLE_SCHEMA, attempt: { type: 'integer', description: '1 for the first delivery.' } }
+}
+const RESULT_SCHEMA = {
+  type: 'object',
+  required: ['messages'],
+  additionalProperties: false,
+  properties: {
+    messages: { type: 'array', items: { allOf: [{ $ref: '#/components/schemas/Message' }, DELIVERY_SCHEMA] } }
+  }
+}
+
+export const RECEIVE: Route = {
+  method: 'POST',
+  path: '/groups/{group}/receive',
+  parameters: PARAMETERS,
+  operation: {
+    operationId: 'receive',
+    summary: 'Receive messages',
+    description:
+      'Responds as soon as there are messages. Each is delivered again unless its handle is acknowledged within the ' +
+      'invisible time. A new group starts at the first message.',
+    responses: {
+      200: {
+        description: 'The messages; none after the wait.',
+        content: { 'application/json': { schema: RESULT_SCHEMA } }
+      }
+    }
+  },
+  async serve(call) {
+    const { shared } = call
+    const { maxPolls } = shared.config
+    if (shared.polls >= maxPolls) throw new Problem('busy', `it has ${maxPolls} polls (maxPolls); try again`)
+    shared.polls++
+    try {
+      await receive(call)
+    } catch (error) {
+      if (!(error instanceof AbortedError)) throw error
+      // Not by `call.respond()`, because no broker may have seen the caller yet.
+      respond(call.response, 200, 'application/json', '{"messages":[]}')
+    } finally {
+      shared.polls--
+    }
+  }
+}
+
+async function receive(call: Call): Promise<void> {
+  const { caller, target, signal } = call
+  const query = readQuery(PARAMETERS, target.query)
+  const { max: maxMessages = 1, waitMs = MAX_WAIT_MS, invisibleTimeMs = INVISIBLE_TIME_MS, tags = SUB_ALL } = query
+  // Some clients cannot post without a body.
+  const body = (await call.body(MAX_BODY_BYTES)).toString().trim()
+  if (body !== '' && body !== '{}') throw invalid('a receive has no body; put its parameters into the query')
+  const brokers = await caller.client(Brokers.KIND)
+  const place = await brokers.locate(target)
+  const members = await caller.client(Members.KIND)
+  const received = await members.receive(place, { maxMessages, waitMs, invisibleTimeMs, tags, signal })
+  if (call.request.socket.destroyed) {
+    const settlement = new Settlement(brokers, place)
+    const report = (error: unknown): void => call.shared.report(toError(error), 'handing messages back')
+    await Promise.all(received.map(({ delivery }) => settlement.release(delivery).catch(report)))
+    return
+  }
+  const messages = received.map(({ message, delivery }) => ({
+    ...messageJson(message),
+    handle: handleOf(place, delivery),
+    attempt: delivery.retries + 1
+  }))
+  call.respond(200, { messages })
+}
