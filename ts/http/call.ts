@@ -74,7 +74,8 @@ export class Call {
 
   /** Ends a wait for messages. */
   interrupt(): void {
-    this.#ended?.abort()
+    // Without a reason, each would make an error with a stack.
+    this.#ended?.abort('the call has ended')
   }
 
   /** The request's body. @throws Problem if it is too large or encoded, or its caller has gone */
