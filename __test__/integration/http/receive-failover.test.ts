@@ -13,7 +13,7 @@ const GATEWAY = `require(process.argv[1])
   .startGateway({ namesrvAddr: process.argv[2], onError() {} })
   .then(({ url }) => console.log(url))`
 
-test('two gateways take turns while one is killed and the master fails over, and nothing acknowledged is lost', async t => {
+test('two gateways lose nothing acknowledged while one is killed and the master fails over', async t => {
   await using cluster = await startCluster({ replicas: 3, config: PATIENT_CLUSTER })
   const namesrvAddr = cluster.nameServerAddress
   await using admin = new Admin({ namesrvAddr, onError })

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { examineGroup } from '../../../ts/doctor/group.js'
+import { handleOf } from '../../../ts/http/receive/handle.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { Admin, type Gateway, startGateway, startServer } from '../../../ts/index.js'
 import { startProducer } from '../../support/clients/clients.js'
+import { FakeCluster, reply } from '../../support/fakes/fake-server.js'
 import { as, call } from '../../support/gateway.js'
 import { worker } from '../../support/gateway-worker.js'
 import { setUp } from '../../support/servers/group-setup.js'
@@ -194,6 +197,22 @@ describe('receiving over HTTP', { concurrency: true }, () => {
     assert.equal((await worker(one, 'Missing', 'g').poll()).status, 404)
   })
 
+  it('keeps to the namespace of the gateway', async () => {
+    await setup.admin.topics.create('shop%Spaced', { readQueueNums: 1, writeQueueNums: 1 })
+    await setup.producer.send({ topic: 'shop%Spaced', body: 'a' })
+    await using gateway = await startGateway({
+      namesrvAddr: setup.server.nameServerAddress,
+      namespace: 'shop',
+      onError
+    })
+    const { next, settle } = worker(gateway, 'Spaced', 'billing')
+    const { topic, handle } = await next()
+    assert.equal(topic, 'Spaced')
+    assert.equal((await settle({ fail: [{ handle, deadLetter: true, reason: 'why' }] })).status, 200)
+    assert.deepEqual(await deadLetters(setup.admin, 'shop%billing'), [['a', 'why']])
+    assert.equal(await setup.lagOf('shop%billing'), 0)
+  })
+
   it('is busy beyond maxPolls, and ends a poll with no messages at shutdown', async () => {
     await scene('Limited')
     await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress, maxPolls: 1, onError })
@@ -265,4 +284,36 @@ it('hides no more than it returns with several brokers, and serves while one is 
   assert.equal((await here.next()).body, 'c')
   const { status, body } = await here.settle({ ack: [mine[0]!.handle, theirs.handle] })
   assert.deepEqual([status, body.ack.map((result: typeof DONE) => result.status).toSorted()], [207, [200, 503]])
+})
+
+describe('settling at a broker that fails', () => {
+  const times = { popTime: 1, invisibleTime: 1, reviveQueueId: 0 }
+  const checkpoint = { brokerName: 'a', topic: 'T', retryFlag: '0', queueId: 0, startOffset: 0, ...times } as const
+  const delivery = { checkpoint, offset: 0, commitLogOffset: 77, retries: 0, expiresAtMs: Date.now() + 3_600_000 }
+  const handle = handleOf({ topic: 'T', group: 'g' }, delivery)
+
+  it('says that the outcome is unknown if the response is lost', async () => {
+    await using cluster = await FakeCluster.start('a')
+    for (const code of [RequestCode.BATCH_ACK_MESSAGE, RequestCode.CHANGE_MESSAGE_INVISIBLETIME]) {
+      cluster.scripts.set(code, (_request, socket) => socket.destroy())
+    }
+    await using gateway = await startGateway({ namesrvAddr: cluster.nameServerAddress, onError })
+    for (const body of [{ ack: [handle] }, { fail: [{ handle }] }, { extend: [{ handle, invisibleTimeMs: 5 }] }]) {
+      assert.equal((await worker(gateway, 'T', 'g').settle(body)).body.code, 'outcome-unknown')
+    }
+  })
+
+  it('makes a dead letter by reference if it may not read the message', async () => {
+    await using cluster = await FakeCluster.start('a')
+    cluster.scripts.set(RequestCode.READ_MESSAGES, (request, socket) =>
+      socket.write(reply(request, { code: ResponseCode.NO_PERMISSION }))
+    )
+    await using gateway = await startGateway({ namesrvAddr: cluster.nameServerAddress, onError })
+    assert.equal((await worker(gateway, 'T', 'g').settle({ fail: [{ handle, deadLetter: true }] })).status, 200)
+    const settling: number[] = [RequestCode.CONSUMER_SEND_MSG_BACK, RequestCode.BATCH_ACK_MESSAGE]
+    assert.deepEqual(
+      cluster.requests.map(({ code }) => code).filter(code => settling.includes(code)),
+      settling
+    )
+  })
 })

@@ -59,11 +59,15 @@ export class Receives implements Arrivals, PopSink {
   }
 
   receive(request: ReceiveRequest): Promise<MessageExt[]> {
-    const { signal, waitMs } = request
+    const { maxMessages, invisibleTimeMs, waitMs, signal } = request
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) throw new AbortedError('receiving messages', signal)
+      // With a spread, V8 gives each waiter a hidden class of its own, and thousands may wait.
       const waiter: Waiter = {
-        ...request,
+        maxMessages,
+        invisibleTimeMs,
+        waitMs,
+        signal,
         deadlineMs: timers.now() + waitMs,
         timer: undefined,
         isExpired: false,

@@ -11,7 +11,7 @@ const CHECKSUM_BYTES = 8
 const MAX_LENGTH = 1_024
 /** An acknowledgement has a bit for each offset from the start of its checkpoint. */
 const MAX_SPAN = 2 ** 20
-/** The version, where it was read, nine numbers and the broker's name. The version makes a handle begin with a letter. */
+/** The version, which makes a handle begin with a letter; where it was read; nine numbers; the broker. */
 const FIELDS = /^1 ([012R])((?: \d{1,15}){9}) (.+)$/s
 
 export const HANDLE_SCHEMA = { type: 'string', pattern: '^[A-Za-z0-9_-]+$', maxLength: MAX_LENGTH }

@@ -5,7 +5,6 @@
 import { randomUUID } from 'node:crypto'
 import { abortable } from '../../client/abortable.js'
 import { clientRegistry } from '../../client/client-registry.js'
-import { ServiceState } from '../../client/service-state.js'
 import { retriesUsed } from '../../consumer/config/attempts.js'
 import { withPushDefaults } from '../../consumer/config/options.js'
 import { DeliveryHooks } from '../../consumer/lite-pull/delivery-hooks.js'
@@ -69,6 +68,8 @@ class Member {
   idle: NodeJS.Timeout | undefined
   readonly #membership: Membership
   readonly #started: Promise<Polls>
+  /** Set once it has started. */
+  #polls: Polls | undefined
 
   constructor({ options }: Caller, place: Place, tags: string) {
     this.place = place
@@ -93,15 +94,16 @@ class Member {
     })
     membership.subscribe(subscription)
     this.#membership = membership
-    this.#started = membership.lifecycle.start(undefined).then(() => polls)
+    this.#started = membership.lifecycle.start(undefined).then(() => (this.#polls = polls))
   }
 
-  async receive(poll: Poll): Promise<Delivered[]> {
-    const deadlineMs = performance.now() + poll.waitMs
-    const polls = await abortable('joining the group', this.#started, poll.signal)
+  async receive({ maxMessages, invisibleTimeMs, waitMs: wholeMs, signal }: Poll): Promise<Delivered[]> {
+    const deadlineMs = performance.now() + wholeMs
+    const polls = this.#polls ?? (await abortable('joining the group', this.#started, signal))
     const { error, leases } = polls.receiver
     if (error !== undefined && !asRocketMQError(error).retryable) throw error
-    const messages = await polls.receive({ ...poll, waitMs: Math.max(0, Math.ceil(deadlineMs - performance.now())) })
+    const waitMs = Math.max(0, Math.ceil(deadlineMs - performance.now()))
+    const messages = await polls.receive({ maxMessages, invisibleTimeMs, waitMs, signal })
     return messages.map(message => ({
       message,
       delivery: {
@@ -117,7 +119,7 @@ class Member {
   /** Whether it is still of use after a poll has failed with this error. */
   outlasts(error: unknown): boolean {
     if (error instanceof AbortedError) return true
-    return this.#membership.lifecycle.state === ServiceState.RUNNING && asRocketMQError(error).retryable
+    return this.#polls !== undefined && asRocketMQError(error).retryable
   }
 
   /** Never rejects. */

@@ -81,9 +81,8 @@ async function receive(call: Call): Promise<void> {
   const { caller, target, signal } = call
   const query = readQuery(PARAMETERS, target.query)
   const { max: maxMessages = 1, waitMs = MAX_WAIT_MS, invisibleTimeMs = INVISIBLE_TIME_MS, tags = SUB_ALL } = query
-  // Some clients cannot post without a body.
-  const body = (await call.body(MAX_BODY_BYTES)).toString().trim()
-  if (body !== '' && body !== '{}') throw invalid('a receive has no body; put its parameters into the query')
+  const { 'content-length': length = '0', 'transfer-encoding': encoding } = call.request.headers
+  if (length !== '0' || encoding !== undefined) await checkBody(call)
   const brokers = await caller.client(Brokers.KIND)
   const place = await brokers.locate(target)
   const members = await caller.client(Members.KIND)
@@ -100,4 +99,10 @@ async function receive(call: Call): Promise<void> {
     attempt: delivery.retries + 1
   }))
   call.respond(200, { messages })
+}
+
+/** Some clients cannot post without a body. */
+async function checkBody(call: Call): Promise<void> {
+  const body = (await call.body(MAX_BODY_BYTES)).toString().trim()
+  if (body !== '' && body !== '{}') throw invalid('a receive has no body; put its parameters into the query')
 }
