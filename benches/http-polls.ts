@@ -1,27 +1,16 @@
-/**
- * Prints the peak memory of a gateway's process while 5,000 polls wait. Run `node build/benches/http-polls.js`. Much of
- * it is garbage, which Node's flag `--heap-growing-percent=30` has collected earlier.
- */
-import { fork } from 'node:child_process'
+/** Prints the peak memory of `rocketmq-native gateway` while 5,000 polls wait. Run `node build/benches/http-polls.js` on Linux. */
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { startGateway, startServer } from '../ts/index.js'
+import { Cli } from '../__test__/support/cli.js'
+import { until } from '../__test__/support/until.js'
+import { startServer } from '../ts/index.js'
 
 const POLLS = 5_000
 const GROUPS = 10
 /** Each poll waits 20 s, and is then repeated. */
 const ROUNDS = 3
-
-async function serve(namesrvAddr: string): Promise<void> {
-  await using gateway = await startGateway({ namesrvAddr })
-  process.send!(gateway.url)
-  await once(process, 'message')
-  console.log(
-    `${POLLS} polls of ${GROUPS} groups: at most ${Math.round(process.resourceUsage().maxRSS / 1024)} MB of RSS`
-  )
-  process.disconnect()
-}
 
 async function post(url: string, body = ''): Promise<void> {
   const [response] = await once(request(url, { method: 'POST' }).end(body), 'response')
@@ -31,19 +20,16 @@ async function post(url: string, body = ''): Promise<void> {
 
 async function measure(): Promise<void> {
   await using server = await startServer()
-  const child = fork(__filename, [server.nameServerAddress])
-  try {
-    const topic = `${(await once(child, 'message'))[0]}/v1/topics/Orders`
-    await post(`${topic}/messages`, 'creates the topic')
-    const poll = async (_: unknown, at: number): Promise<void> => {
-      const url = `${topic}/groups/group-${at % GROUPS}/receive?tags=none`
-      for (let round = 0; round < ROUNDS; round++) await post(url)
-    }
-    await Promise.all(Array.from({ length: POLLS }, poll))
-  } finally {
-    child.send('stop')
-    await once(child, 'exit')
+  await using gateway = new Cli(['gateway', '-n', server.nameServerAddress, '--gateway-port', '0'])
+  const topic = `${await until('it listens', () => /http:\S+:\d+/.exec(gateway.stdout)?.[0])}/v1/topics/Orders`
+  await post(`${topic}/messages`, 'creates the topic')
+  const poll = async (_: unknown, at: number): Promise<void> => {
+    const url = `${topic}/groups/group-${at % GROUPS}/receive?tags=none`
+    for (let round = 0; round < ROUNDS; round++) await post(url)
   }
+  await Promise.all(Array.from({ length: POLLS }, poll))
+  const peakKib = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${gateway.pid}/status`, 'utf8'))![1])
+  console.log(`${POLLS} polls of ${GROUPS} groups: at most ${Math.round(peakKib / 1024)} MiB of RSS`)
 }
 
-void (process.argv[2] === undefined ? measure() : serve(process.argv[2]))
+void measure()

@@ -127,6 +127,9 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     throw new Error(`the gateway takes no ${CREDENTIAL_FLAGS.join(' or ')}: each caller sends its own user with Basic`)
   }
   const stop = terminal.stopSignal()
+  // A long poll outlives the young generation, and V8 would let that garbage grow to several times the live heap.
+  const { setFlagsFromString } = await import('node:v8')
+  setFlagsFromString('--heap-growing-percent=30')
   terminal.ignoreOutputErrors()
   const { credentials: _, ...connection } = connectionOf(options, terminal.env)
   const cluster = { ...connection, namesrvAddr: options.nameServer, namespace: options.namespace || undefined }

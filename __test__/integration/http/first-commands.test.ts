@@ -42,5 +42,5 @@ it("the manual's five commands go from nothing to an acknowledged message", { sk
   await using admin = new Admin({ namesrvAddr: nameServer })
   await admin.start()
   const [status] = await admin.messages.status('Orders', { key: 'order-7' }, { group: 'billing' })
-  assert.equal(status!.state, 'acknowledged')
+  assert.equal(status!.state, 'done')
 })
