@@ -1,5 +1,6 @@
 /** Schemathesis generates requests from the gateway's OpenAPI file, and checks the responses against it. */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { startGateway, startServer } from '../../ts/index.js'
@@ -15,15 +16,32 @@ const CHECKS = [
   'unsupported_method'
 ]
 
+/** A stream never ends. A receive needs a topic that exists, and would wait for 20 seconds. */
+const SETTINGS = `
+request-timeout = 30
+
+[[operations]]
+include-operation-id = "follow"
+enabled = false
+
+[[operations]]
+include-operation-id = "receive"
+parameters = { "path.topic" = "Orders", "query.waitMs" = 0 }
+
+[[operations]]
+include-operation-id = "settle"
+parameters = { "path.topic" = "Orders" }
+`
+
 it('no response of the gateway is outside its OpenAPI file', { timeout: 900_000 }, async () => {
   const packages = await pipPackage('schemathesis==4.32.5')
   using directory = new TemporaryDirectory()
   await using server = await startServer()
   await using gateway = await startGateway({ namesrvAddr: server.nameServerAddress })
   const words = ['run', `${gateway.url}/openapi.json`, '--checks', CHECKS.join(), '--seed', '1', '--max-examples', '50']
-  // A stream never ends, and a receive waits for up to 20 seconds.
-  const limits = ['--exclude-operation-id', 'follow', '--request-timeout', '30', '--workers', '4']
-  const run = new OwnedProcess('python3', [join(packages, 'bin', 'schemathesis'), ...words, ...limits], {
+  await fetch(`${gateway.url}/v1/topics/Orders/batches`, { method: 'POST', body: '{"body":"x"}\n'.repeat(100) })
+  writeFileSync(join(directory.path, 'schemathesis.toml'), SETTINGS)
+  const run = new OwnedProcess('python3', [join(packages, 'bin', 'schemathesis'), ...words], {
     cwd: directory.path,
     env: { ...process.env, PYTHONPATH: packages }
   })

@@ -56,7 +56,7 @@ export const SEND_BATCH: Route = {
     requestBody: {
       required: true,
       content: {
-        'application/x-ndjson': { schema: { type: 'string' }, example: '{"body":"one"}\n{"body":"two","tags":"a"}\n' },
+        'application/x-ndjson': { schema: { type: 'string', description: 'Several such lines.' } },
         'application/json': {
           schema: {
             type: 'object',
