@@ -226,7 +226,13 @@ async function serveGateway(
 ): Promise<ServedGateway | undefined> {
   if (!Object.keys(options).some(flag => flag.startsWith('gateway'))) return undefined
   const { serveBrokerGateway } = await import('./broker-gateway.js')
-  const connection = { namesrvAddr: server.nameServerAddress, tls: clientTls(terminal, server, options) }
+  const tls = clientTls(terminal, server, options)
+  if (options.tlsCa !== undefined && typeof tls === 'object' && tls.cert === undefined) {
+    throw new Error(
+      'the broker asks for client certificates, so its gateway needs ROCKETMQ_TLS_CERT and ROCKETMQ_TLS_KEY'
+    )
+  }
+  const connection = { namesrvAddr: server.nameServerAddress, tls }
   return serveBrokerGateway(terminal, options, connection, text => log.warn([text], 'gateway_warning'))
 }
 

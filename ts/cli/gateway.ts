@@ -64,7 +64,9 @@ export function addGatewayOptions(command: Command, defaults: { port: string; co
     new Option('--gateway-key <file>', 'its private key (passphrase: ROCKETMQ_TLS_PASSPHRASE)'),
     new Option('--gateway-origin <origin...>', 'let web pages of this origin call it; repeatable'),
     new Option('--gateway-host-name <name...>', 'a name under which it is called over plain HTTP; repeatable'),
-    new Option('--gateway-max-message-size <bytes>', 'largest body (default: 4194304)').argParser(whole(1, 2 ** 26)),
+    new Option('--gateway-max-message-size <bytes>', 'largest body (default: 4194304)').argParser(
+      whole(1, 15 * 2 ** 20)
+    ),
     new Option('--gateway-send-timeout <duration>', 'time limit of a send (default: 10s)').argParser(timeLimit),
     new Option('--gateway-max-connections <n>', `most connections (default: ${defaults.connections})`).argParser(count),
     new Option('--gateway-max-polls <n>', 'most receives that wait (default: 10000)').argParser(count),

@@ -1,5 +1,7 @@
 /** One request in progress, and the routes that serve those. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { AbortListener } from '../abort-listeners.js'
+import { listenToAbort, stopListening } from '../abort-listeners.js'
 import type { ErrorReporter } from '../diagnostics.js'
 import type { Caller } from './callers.js'
 import type { GatewayConfig } from './options.js'
@@ -8,6 +10,9 @@ import { Problem } from './problem.js'
 
 /** The bodies of all requests in progress may have this many bytes. */
 const MAX_HELD_BYTES = 256 * 1024 * 1024
+
+/** For each connection on which a call has waited. */
+const CLOSED = new WeakMap<object, AbortSignal>()
 
 /** What is below `/v1/topics/{topic}`. */
 export interface Route {
@@ -46,7 +51,7 @@ export interface Target {
   readonly query: string
 }
 
-export class Call {
+export class Call implements AbortListener {
   readonly shared: Shared
   readonly request: IncomingMessage
   readonly response: ServerResponse
@@ -63,13 +68,30 @@ export class Call {
     this.target = target
   }
 
+  /** Fires when the caller has gone. A pipelined response that waits for its turn has no event for that. */
+  get gone(): AbortSignal {
+    const { socket } = this.request
+    const known = CLOSED.get(socket)
+    if (known !== undefined) return known
+    const closed = new AbortController()
+    const abort = (): void => closed.abort('the caller has gone')
+    if (socket.destroyed) abort()
+    else socket.once('close', abort)
+    CLOSED.set(socket, closed.signal)
+    return closed.signal
+  }
+
   /** Fires when the caller has gone, or the gateway shuts down. It is made on first use, because a send needs none. */
   get signal(): AbortSignal {
     if (this.#ended !== undefined) return this.#ended.signal
     this.#ended = new AbortController()
-    this.response.once('close', () => this.interrupt())
-    if (this.shared.isClosing || this.request.socket.destroyed) this.interrupt()
+    if (this.shared.isClosing || this.gone.aborted) this.interrupt()
+    else listenToAbort(this.gone, this)
     return this.#ended.signal
+  }
+
+  handleAbort(): void {
+    this.interrupt()
   }
 
   /** Ends a wait for messages. */
@@ -85,6 +107,8 @@ export class Call {
     const tooLarge = (): Problem => new Problem('too-large', `the body may have ${maxBytes} bytes`)
     if (encoding !== 'identity') throw new Problem('unsupported-encoding', 'send the body without Content-Encoding')
     if (Number(length) > maxBytes) throw tooLarge()
+    // It has gone during its login, so no event would come.
+    if (request.destroyed) throw new Problem('invalid-request', 'the body was cut off')
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = []
       const add = (chunk: Buffer): void => {
@@ -102,10 +126,11 @@ export class Call {
     })
   }
 
-  /** Its body no longer counts. */
+  /** It has ended, so its body no longer counts. */
   release(): void {
     this.shared.heldBytes -= this.#heldBytes
     this.#heldBytes = 0
+    if (this.#ended !== undefined) stopListening(this.gone, this)
   }
 
   /** Responds with a result, which shows that a broker has accepted the caller. */

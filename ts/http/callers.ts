@@ -74,6 +74,9 @@ export class Callers {
   readonly #known = new Map<string, Caller>()
   readonly #closing = new Set<Promise<void>>()
   readonly #throttle = new Throttle()
+  readonly #logins = new Map<Caller, Promise<void>>()
+  /** The end of each address's last login. */
+  readonly #turns = new Map<string, Promise<void>>()
   readonly #sweeper = setInterval(() => this.#sweep(), IDLE_MS).unref()
 
   constructor(config: GatewayConfig, report: ErrorReporter) {
@@ -88,25 +91,54 @@ export class Callers {
    */
   enter(authorization: string | undefined, address: string): Caller {
     const known = this.#known.get(authorization ?? '')
-    // Behind a balancer all have one address, so a guesser must not lock out the users who are at work.
-    if (authorization !== undefined && known?.isAccepted !== true && this.#throttle.isBlocked(address)) {
-      throw new Problem('throttled', 'this address has sent ten wrong passwords in a minute', { retryAfterSeconds: 60 })
-    }
+    if (authorization !== undefined && known?.isAccepted !== true) this.#checkThrottle(address)
     const caller = known ?? this.#add(authorization)
     caller.requests++
     caller.wasUsed = true
     return caller
   }
 
+  /**
+   * Runs the login of a caller that is not accepted yet. Those of one address take turns, or the throttle would count
+   * a burst of guesses only after all were tried.
+   *
+   * @throws Problem
+   */
+  admit(caller: Caller, address: string, logIn: () => Promise<void>): Promise<void> {
+    const attempt = async (): Promise<void> => {
+      this.#checkThrottle(address)
+      await logIn().catch((error: unknown) => {
+        this.#throttle.noteFailure(address)
+        throw error
+      })
+    }
+    const known = this.#logins.get(caller)
+    if (known !== undefined) return known
+    const login = (this.#turns.get(address) ?? Promise.resolve()).then(attempt)
+    const end = (): void => {
+      this.#logins.delete(caller)
+      if (this.#turns.get(address) === turn) this.#turns.delete(address)
+    }
+    const turn: Promise<void> = login.then(end, end)
+    this.#logins.set(caller, login)
+    this.#turns.set(address, turn)
+    return login
+  }
+
   /** @param problem that of the request, if it has failed */
-  leave(caller: Caller, address: string, problem: Problem | undefined): void {
+  leave(caller: Caller, problem: Problem | undefined): void {
     caller.requests--
-    if (problem?.code !== 'unauthenticated' || caller.options.credentials === undefined) return
+    if (problem?.code !== 'unauthenticated' && problem?.code !== 'throttled') return
     caller.isAccepted = false
-    this.#throttle.noteFailure(address)
-    // Its heartbeats would go on failing.
+    // Its heartbeats would go on failing. The caller without a password stays, since no throttle limits its return.
     const [key] = [...this.#known].find(([, known]) => known === caller) ?? []
-    if (key !== undefined && caller.requests === 0) this.#drop(key)
+    if (key && caller.requests === 0) this.#drop(key)
+  }
+
+  /** Behind a balancer all have one address, so this is not asked for the users who are at work. */
+  #checkThrottle(address: string): void {
+    if (!this.#throttle.isBlocked(address)) return
+    throw new Problem('throttled', 'this address has sent ten wrong passwords in a minute', { retryAfterSeconds: 60 })
   }
 
   async close(): Promise<void> {

@@ -8,6 +8,7 @@ import { MessagesDamagedError } from '../client/damaged-error.js'
 import type { ErrorReporter } from '../diagnostics.js'
 import type { Call, Route } from './call.js'
 import { COMMON_HEADERS } from './call.js'
+import { logIn } from './login.js'
 import { messageJson } from './message-json.js'
 import { readQuery, text } from './parameters.js'
 import { Problem, invalid } from './problem.js'
@@ -57,6 +58,8 @@ async function stream(call: Call): Promise<void> {
   const { request, response, caller, target, signal } = call
   const { liteTopic, tags: filter, from } = readQuery(PARAMETERS, target.query)
   const start = request.headers['last-event-id'] || startOf(from)
+  // For a topic that does not exist yet, no read would tell that the broker needs a user.
+  if (!caller.isAccepted && caller.options.credentials === undefined) await logIn(caller, target.topic)
   const gaps: string[] = []
   const onError: ErrorReporter = (error, doing) => {
     const isGap = error instanceof MessagesExpiredError || error instanceof MessagesDamagedError
@@ -80,7 +83,6 @@ async function stream(call: Call): Promise<void> {
     begin(response)
     response.write(`event: start\nid: ${cursor}\ndata: {}\n\n${gaps.splice(0).join('')}`)
     for (let message; (message = await reader.next()) !== undefined;) {
-      caller.isAccepted = true
       const hasRoom = response.write(`id: ${message.cursor}\ndata: ${JSON.stringify(messageJson(message))}\n\n`)
       if (!hasRoom && !(await drains(response, signal))) return void response.destroy()
     }
@@ -95,7 +97,10 @@ function startOf(from: string | undefined): string | Date | undefined {
   if (!from?.includes(':')) return from
   // Without a zone, two gateways could disagree.
   const time = /^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(from) ? Date.parse(from) : NaN
-  if (Number.isNaN(time)) throw invalid('a time in from must be like 2027-01-31T12:00:00Z')
+  // `Date.parse()` turns February 31 into a day of March.
+  const day = from.slice(0, 10)
+  if (Number.isNaN(time) || !new Date(day).toISOString().startsWith(day))
+    throw invalid('a time in from must be like 2027-01-31T12:00:00Z')
   return new Date(time)
 }
 

@@ -13,10 +13,11 @@ import { Call, respond } from './call.js'
 import { Callers } from './callers.js'
 import { endStream, isWorthReconnecting } from './events.js'
 import { allowPreflight, checkHost, checkOrigin } from './guards.js'
+import { logIn } from './login.js'
 import { OPENAPI_PATH, openApi } from './openapi.js'
 import type { GatewayConfig, GatewayOptions } from './options.js'
 import { readGatewayOptions } from './options.js'
-import { Problem, problemOf } from './problem.js'
+import { Problem, invalid, problemOf } from './problem.js'
 import { routeOf } from './routes.js'
 
 const SERVER_OPTIONS = {
@@ -26,6 +27,8 @@ const SERVER_OPTIONS = {
   requestTimeout: 120_000,
   // The properties of a message, and the cursor of a topic with many queues, make long headers.
   maxHeaderSize: 64 * 1024,
+  // `checkHost()` responds with a problem instead.
+  requireHostHeader: false,
   noDelay: true
 }
 /** Many workers reconnect at once when another gateway stops. */
@@ -53,7 +56,10 @@ export class Gateway implements AsyncDisposable {
     this.#server.on('drop', () => {
       report(new BusyError(`it has ${config.maxConnections} connections (maxConnections)`), 'accepting a connection')
     })
-    this.#server.on('clientError', refuseMalformed)
+    this.#server.on('clientError', (error, socket) => this.#onMalformed(error, socket))
+    this.#server.on('checkExpectation', (request, response) => {
+      this.#fail(request, response, invalid('the only expectation that it knows is 100-continue'))
+    })
     this.#callers = new Callers(config, report)
   }
 
@@ -139,6 +145,10 @@ export class Gateway implements AsyncDisposable {
         target
       )
       this.#calls.add(call)
+      const { caller } = call
+      if (!caller.isAccepted && caller.options.credentials !== undefined) {
+        await this.#callers.admit(caller, address, () => logIn(caller, target.topic))
+      }
       await route.serve(call)
     } catch (error) {
       problem = problemOf(error, `topic ${target.topic}`)
@@ -146,9 +156,19 @@ export class Gateway implements AsyncDisposable {
     }
     if (call === undefined) return
     call.release()
-    this.#callers.leave(call.caller, address, problem)
+    this.#callers.leave(call.caller, problem)
     this.#calls.delete(call)
     if (this.#calls.size === 0) this.#onIdle?.()
+  }
+
+  #onMalformed(error: Error, socket: Duplex): void {
+    if (!socket.writable) return void socket.destroy()
+    const earlier = [...this.#calls].filter(({ request }) => request.socket === socket && request.complete)
+    const last = earlier.at(-1)?.response
+    if (last === undefined) return refuseMalformed(error, socket)
+    // The bytes came after a whole request, which may have had its effect. Its caller must get its own response.
+    if (last.headersSent) socket.destroy()
+    else last.setHeader('connection', 'close')
   }
 
   #fail(request: IncomingMessage, response: ServerResponse, problem: Problem): void {
@@ -193,7 +213,6 @@ function serveText(request: IncomingMessage, response: ServerResponse, json: str
 
 /** Node.js would respond without a body. */
 function refuseMalformed({ code }: NodeJS.ErrnoException, socket: Duplex): void {
-  if (!socket.writable) return void socket.destroy()
   const problem = malformed(code)
   const body = JSON.stringify(problem)
   const head = [

@@ -3,6 +3,8 @@ import type { MessageExt } from '../message/message-ext.js'
 import { bodyJson } from '../message/message-json.js'
 import { MessageConst, userProperties } from '../message/properties.js'
 
+const MARKS: ReadonlySet<string> = new Set([MessageConst.DEDUPLICATION, MessageConst.DEDUPLICATION_ID])
+
 const STRING = { type: 'string' }
 const TIME = { type: 'integer', description: 'Milliseconds since 1970.' }
 
@@ -34,6 +36,11 @@ export const MESSAGE_SCHEMA = {
   }
 }
 
+/** The properties that its sender has set. The marks of deduplication are not among them. */
+export function sentProperties({ properties }: MessageExt): Record<string, string> {
+  return userProperties([...properties].filter(([name]) => !MARKS.has(name)))
+}
+
 export function messageJson(message: MessageExt): object {
   const { topic, msgId, tags, keys, liteTopic, priority, storeTimestamp, failure } = message
   return {
@@ -44,7 +51,7 @@ export function messageJson(message: MessageExt): object {
     orderingKey: message.getProperty(MessageConst.SHARDING_KEY),
     liteTopic,
     priority,
-    properties: userProperties(message.properties),
+    properties: sentProperties(message),
     storeTimestamp,
     failure: failure && { name: failure.name, message: failure.message, timestamp: failure.timestamp },
     ...bodyJson(message.body)

@@ -29,8 +29,8 @@ export const GATEWAY_OPTIONS = {
    * @default []
    */
   hostNames: custom<readonly string[]>([], (key, given) => listOf(key, given, isHostName, 'mq.example.com')),
-  /** The largest body of a message, in bytes. A batch may have four times as much. @default 4194304 */
-  maxMessageSize: int(4 * MIB, 1, 64 * MIB),
+  /** The largest body of a message, in bytes, up to 15 MiB. A batch may have four times as much. @default 4194304 */
+  maxMessageSize: int(4 * MIB, 1, 15 * MIB),
   /** The timeout of a send, including all retries, in milliseconds. @default 10000 */
   sendMsgTimeout: timeMs(10_000, 1),
   /** Further connections are closed at once. @default 20000 */

@@ -1,5 +1,5 @@
 /** All routes, and the one that a path names. */
-import { checkTopic } from '../client/validators.js'
+import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
 import type { Route, Target } from './call.js'
 import { EVENTS } from './events.js'
 import { decoded } from './parameters.js'
@@ -20,5 +20,7 @@ export function routeOf(path: string, query: string): { route: Route; target: Ta
   if (route === undefined) return undefined
   const target = { topic: decoded(topic!), group: decoded(group ?? ''), query }
   checkTopic(target.topic)
+  // They have the messages of all namespaces.
+  checkNotSystemTopic(target.topic)
   return { route, target }
 }

@@ -8,7 +8,9 @@ import { type Option, custom } from '../options.js'
 
 /** NestJS's options `serializer` and `deserializer`, which convert packets and not bodies. */
 export const PACKET_OPTIONS = {
+  /** Turns a packet into the body of its message. */
   serializer: packetOption<Serializer>('serialize'),
+  /** Turns the body of a message into its packet. */
   deserializer: packetOption<Deserializer>('deserialize')
 }
 

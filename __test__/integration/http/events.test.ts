@@ -41,7 +41,12 @@ describe('the events of a topic', () => {
     for (const liteTopic of ['s2', 's1']) await producer.send({ topic: 'Chats', liteTopic, body: liteTopic })
     await until('both have a message', () => tagged.bodies.length + lite.bodies.length === 2)
     assert.deepEqual([tagged.bodies, lite.bodies], [[`paid${tricky}`], ['s1']])
-    for (const query of ['from=yesterday', 'from=2027-01-01T10:00', 'liteTopic=s1&tags=a']) {
+    for (const query of [
+      'from=yesterday',
+      'from=2027-01-01T10:00',
+      'from=2027-02-31T00:00:00Z',
+      'liteTopic=s1&tags=a'
+    ]) {
       assert.equal((await call(gateway, `/v1/topics/Orders/events?${query}`)).status, 400, query)
     }
   })

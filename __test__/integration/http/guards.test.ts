@@ -76,6 +76,44 @@ describe('the gateway', () => {
     assert.deepEqual([await send(as('admin')), await send(as('shop'))], [429, 201])
   })
 
+  it('counts guesses that come at once, and accepts a reader that has got no message yet', async () => {
+    await using gateway = await start()
+    const follow = async (headers: Record<string, string>) => {
+      const response = await fetch(`${gateway.url}/v1/topics/Missing/events`, { headers })
+      await response.body!.cancel()
+      return response.status
+    }
+    assert.deepEqual([await follow({}), await follow(as('reader'))], [401, 200])
+    const statuses = await Promise.all(Array.from({ length: 30 }, (_, guess) => follow(as('admin', `guess-${guess}`))))
+    assert.deepEqual(
+      [401, 429].map(status => statuses.filter(each => each === status).length),
+      [10, 20]
+    )
+    assert.equal(await follow(as('reader')), 200)
+  })
+
+  it('responds to a send that is followed by surplus bytes, and frees the streams of a pipeline', async () => {
+    await using gateway = await start({ maxStreams: 3 })
+    const open = (requests: string) => {
+      const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1')
+      socket.write(
+        requests.replaceAll('HTTP/1.1', `HTTP/1.1\r\nhost: localhost\r\nauthorization: ${as('admin').authorization}`)
+      )
+      return socket
+    }
+    assert.match(await text(open(`POST ${MESSAGES} HTTP/1.1\r\ncontent-length: 1\r\n\r\n{}}`)), /^HTTP\/1.1 201 /)
+
+    const pipeline = open('GET /v1/topics/Orders/events HTTP/1.1\r\n\r\n'.repeat(3))
+    await once(pipeline, 'data')
+    pipeline.destroy()
+    await until('three streams fit again', async () => {
+      const url = `${gateway.url}/v1/topics/Orders/events`
+      const responses = await Promise.all([1, 2, 3].map(() => fetch(url, { headers: as('admin') })))
+      await Promise.all(responses.map(({ body }) => body!.cancel()))
+      return responses.every(({ ok }) => ok)
+    })
+  })
+
   it('keeps clients for a limited number of users, and makes room if one is idle', async () => {
     await using gateway = await start({ maxUsers: 1 })
     const send = () => call(gateway, MESSAGES, { body: 'x', headers: as('shop') })
@@ -130,6 +168,7 @@ describe('the gateway', () => {
   it('responds with a problem to whatever it does not serve', async () => {
     await using gateway = await start()
     assert.equal((await call(gateway, '/v1/stream/x')).status, 404)
+    assert.equal((await call(gateway, '/v1/topics/rmq_sys_wheel_timer/events', { headers: as('admin') })).status, 400)
     const { status, headers } = await call(gateway, MESSAGES)
     assert.deepEqual([status, headers.get('allow')], [405, 'POST'])
     const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1')

@@ -144,12 +144,44 @@ describe('a send over HTTP', () => {
         { body: 'x', priority: 'high' },
         { body: 'x', deduplicationId: 7 }
       ]
-      for (const line of [...wrong, { body: '' }, { body: 'x', tags: 1 }, { body: 'x', delayMs: 'soon' }]) {
+      for (const line of [
+        ...wrong,
+        { body: '' },
+        { body: 'x', orderingKey: '' },
+        { body: 'x', priority: 1e12 },
+        { body: 'x', tags: 1 },
+        { body: 'x', delayMs: 'soon' }
+      ]) {
         const { status, body } = await send('Invalid/batches', lines({ body: 'fine' }, line))
         assert.deepEqual([status, body.detail.startsWith('line 2: ')], [400, true], JSON.stringify(line))
       }
       assert.equal((await send('Invalid/batches', '{"body":"x"}\n'.repeat(10_001))).status, 413)
+      for (const large of [{ body: 'x'.repeat(100_001) }, { body: 'x', properties: { large: 'x'.repeat(40_000) } }]) {
+        assert.equal((await send('Invalid/batches', lines({ body: 'fine' }, large))).status, 413)
+      }
+      assert.equal((await send('Invalid/batches', lines({ body: 'x' }), EVENT)).status, 400)
       assert.ok(!(await admin.topics.list()).includes('Invalid'))
+    })
+
+    it('is slowed by a quota, without holes in the order of its key', async () => {
+      await admin.topics.create('Slowed')
+      await admin.quotas.set({ topic: 'Slowed' }, { sendMessagesPerSecond: 400 })
+      const bodies = Array.from({ length: 1_200 }, (_, at) => `${at}`.padEnd(300))
+      const { status } = await send('Slowed/batches', lines(...bodies.map(body => ({ body, orderingKey: 'a' }))))
+      assert.equal(status, 200)
+      assert.deepEqual(
+        (await read('Slowed', bodies.length)).map(({ body }) => String(body)),
+        bodies
+      )
+    })
+
+    it('may mix keys, ids, delays and priorities', async () => {
+      await admin.topics.create('Mixed', { attributes: { 'message.type': 'PRIORITY' } })
+      const fields = [{ orderingKey: 'a' }, { deduplicationId: 'b' }, { priority: 3 }, { delayMs: 60_000 }, {}]
+      const { status, body } = await send('Mixed/batches', lines(...fields.map(each => ({ body: 'x', ...each }))))
+      assert.deepEqual([status, body.stored, body.results[2].queueId], [200, 5, 3])
+      const lite = await send('MixedLite/batches', lines({ body: 'x', liteTopic: 'a' }, { body: 'y', liteTopic: 'b' }))
+      assert.equal(lite.body.stored, 2)
     })
 
     it('says which messages have failed', async () => {

@@ -1,7 +1,7 @@
 /** A message as an HTTP request. Its sender chooses its fields, so none may set or split a header. */
 import { retriesUsed } from '../../consumer/config/attempts.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { userProperties } from '../../message/properties.js'
+import { sentProperties } from '../message-json.js'
 import { CONTENT_TYPE_PROPERTY, EVENT_HEADER, EVENT_PROPERTY, NO_DATA } from '../send/cloud-events.js'
 import { signatureHeaders } from './signature.js'
 
@@ -32,7 +32,7 @@ export function requestOf(message: MessageExt, keys: readonly Buffer[]): PushReq
 
   // They share one header, because the names of headers have no case and few characters.
   const pairs: string[] = []
-  for (const [name, value] of Object.entries(userProperties(message.properties))) {
+  for (const [name, value] of Object.entries(sentProperties(message))) {
     const header = isEvent ? eventHeader(name, value) : undefined
     if (header === undefined) pairs.push(`${encodeURIComponent(name)}=${encodeURIComponent(value)}`)
     else headers[header.name] = header.value

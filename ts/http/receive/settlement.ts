@@ -21,7 +21,7 @@ import { retryTopicOf } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { pause } from '../../timers.js'
 import { Problem, problemOf } from '../problem.js'
-import type { Brokers } from './brokers.js'
+import type { Brokers } from '../brokers.js'
 import type { Delivery, Place } from './handle.js'
 
 /** Bounds the work for a forged count. */

@@ -1,30 +1,20 @@
 /** Sends a message for each line of a request. */
-import { isUtf8 } from 'node:buffer'
-import { checkMessage } from '../../client/validators.js'
-import { quotedName, toError } from '../../errors.js'
-import type { MessageInit } from '../../message/message.js'
-import { Message } from '../../message/message.js'
-import { bodyOf, parseObject } from '../../message/message-json.js'
-import { suggestion } from '../../options.js'
+import { toError } from '../../errors.js'
+import { PartialBatchError } from '../../producer/batch/send-batch.js'
+import type { Producer } from '../../producer/producer.js'
 import type { Call, Route } from '../call.js'
 import { PRODUCER } from '../callers.js'
 import { readQuery } from '../parameters.js'
 import { Problem, invalid } from '../problem.js'
-import { FIELDS, IDEMPOTENCY_KEY, checkPriority, idempotencyKey } from './fields.js'
+import { EVENT_HEADER } from './cloud-events.js'
+import { IDEMPOTENCY_KEY, idempotencyKey } from './fields.js'
+import type { Line } from './lines.js'
+import { LINE_FIELDS, MAX_LINES, readLines } from './lines.js'
 import type { Stored } from './outcome.js'
 import { STORED_SCHEMA, sendProblem, storedOf } from './outcome.js'
 
-const MAX_LINES = 10_000
 /** A batch may have this many times the bytes of the largest message. */
 const SIZE_FACTOR = 4
-
-const LINE_FIELDS = {
-  body: { type: 'string', minLength: 1 },
-  bodyBase64: { type: 'string', minLength: 1 },
-  deduplicationId: { type: 'string', minLength: 1 },
-  ...Object.fromEntries(Object.entries(FIELDS).map(([name, { schema }]) => [name, schema]))
-}
-const FIELD_NAMES = new Set(Object.keys(LINE_FIELDS))
 
 const RESULTS_SCHEMA = {
   type: 'object',
@@ -76,16 +66,40 @@ export const SEND_BATCH: Route = {
   async serve(call) {
     const { topic, query } = call.target
     readQuery({}, query)
-    const key = idempotencyKey(call.request)
-    const messages = readMessages(call, await call.body(SIZE_FACTOR * call.shared.config.maxMessageSize), key)
-    const producer = await call.caller.client(PRODUCER)
-    // The messages of a failed request share its error.
-    const problems = new Map<unknown, Problem>()
-    const failed = (error: unknown): Problem => {
-      if (!problems.has(error)) problems.set(error, sendProblem(error, topic))
-      return problems.get(error)!
+    if (Object.keys(call.request.headers).some(name => name.startsWith(EVENT_HEADER))) {
+      throw invalid('a batch cannot be a CloudEvent; give each line the properties CE_id, CE_source and so on')
     }
-    respondWith(call, await Promise.all(messages.map(message => producer.send(message).then(storedOf, failed))))
+    const key = idempotencyKey(call.request)
+    const { maxMessageSize } = call.shared.config
+    const lines = readLines(await call.body(SIZE_FACTOR * maxMessageSize), { topic, key, maxMessageSize })
+    const producer = await call.caller.client(PRODUCER)
+    const [delayed, atOnce] = [lines.filter(({ isDelayed }) => isDelayed), lines.filter(({ isDelayed }) => !isDelayed)]
+    // A broker takes no delay in a list.
+    const sendAlone = async (line: Line): Promise<void> => {
+      line.result = await producer.send(line.message).then(storedOf, error => sendProblem(error, topic))
+    }
+    await Promise.all([sendInOrder(producer, atOnce, call), ...delayed.map(sendAlone)])
+    respondWith(
+      call,
+      lines.map(({ result }) => result!)
+    )
+  }
+}
+
+/** `sendBatch()` stores nothing behind a message that has failed, so a repeat of the rest keeps the order of a key. */
+async function sendInOrder(producer: Producer, lines: readonly Line[], call: Call): Promise<void> {
+  if (lines.length === 0) return
+  try {
+    const results = await producer.sendBatch(
+      lines.map(({ message }) => message),
+      { signal: call.gone }
+    )
+    for (const [at, line] of lines.entries()) line.result = storedOf(results[at]!)
+  } catch (error) {
+    const isPartial = error instanceof PartialBatchError
+    if (isPartial) for (const [at, index] of error.stored.entries()) lines[index]!.result = storedOf(error.results[at]!)
+    const problem = sendProblem(isPartial ? error.cause : error, call.target.topic)
+    for (const line of lines) line.result ??= problem
   }
 }
 
@@ -97,53 +111,4 @@ function respondWith(call: Call, results: readonly (Stored | Problem)[]): void {
   if (cause !== undefined) call.shared.report(toError(cause), 'sending a batch')
   const status = results.every(result => result.status <= 201) ? 200 : 207
   call.respond(status, { stored: results.length - problems.length, failed: problems.length, results })
-}
-
-/** All are checked first, so that a mistake in one line leaves no part of the batch behind. */
-function readMessages({ target, shared }: Call, body: Buffer, key: string | undefined): Message[] {
-  if (!isUtf8(body)) throw invalid('the body is not UTF-8')
-  const messages: Message[] = []
-  const text = body.toString().replace(/^\ufeff/, '')
-  for (let start = 0, number = 1; start < text.length; number++) {
-    const next = text.indexOf('\n', start) + 1 || text.length
-    const line = text.slice(start, next)
-    start = next
-    if (line.trim() === '') continue
-    if (messages.length === MAX_LINES) throw new Problem('too-large', `a batch may have ${MAX_LINES} messages`)
-    try {
-      const message = readLine(target.topic, line, key && `${key}:${messages.length}`)
-      checkMessage(message, shared.config.maxMessageSize)
-      messages.push(message)
-    } catch (error) {
-      throw invalid(`line ${number}: ${toError(error).message}; nothing was sent`)
-    }
-  }
-  if (messages.length === 0)
-    throw invalid('the batch is empty; each line must be a JSON object such as {"body":"hello"}')
-  return messages
-}
-
-/** @param id from the Idempotency-Key */
-function readLine(topic: string, line: string, id: string | undefined): Message {
-  const fields = parseObject(line)
-  for (const name in fields) {
-    if (!FIELD_NAMES.has(name))
-      throw new Error(`unknown field ${quotedName(name)}${suggestion(name, [...FIELD_NAMES])}`)
-  }
-  const { deduplicationId = id, priority } = fields
-  // `send()` leaves these two alone if they have another type, because they may be a program's own fields.
-  if (deduplicationId !== undefined && typeof deduplicationId !== 'string')
-    throw new Error('deduplicationId must be text')
-  if (priority !== undefined && !(Number.isInteger(priority) && Number(priority) >= 0)) {
-    throw new Error('priority must be a whole number from 0')
-  }
-  if (id !== undefined && deduplicationId !== id) throw new Error('it has a deduplicationId beside the Idempotency-Key')
-  const body = bodyOf(fields)
-  if ('bodyBase64' in fields) delete fields['bodyBase64']
-  if (id !== undefined) fields['deduplicationId'] = id
-  fields['topic'] = topic
-  // `Message` checks the type of each field.
-  const init = fields as unknown as MessageInit
-  checkPriority(init)
-  return new Message(init, body)
 }

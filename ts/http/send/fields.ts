@@ -4,7 +4,7 @@ import type { MessageInit } from '../../message/message.js'
 import { text, texts, textsByName, whole } from '../parameters.js'
 import { invalid } from '../problem.js'
 
-const MAX_INT = 2 ** 31 - 1
+export const MAX_INT = 2 ** 31 - 1
 
 export const FIELDS = {
   tags: text('The tag that consumers can filter by.'),

@@ -1,0 +1,42 @@
+/** Asks a broker about a caller's password, before the caller may hold anything at the gateway. */
+import { isUnauthenticated } from '../causes.js'
+import type { ClientInstance } from '../client/client-instance.js'
+import { encodeHeartbeat } from '../client/heartbeat.js'
+import { wrapNamespace } from '../client/namespace.js'
+import { BrokerError } from '../errors.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { parseFastJson } from '../route/fast-json.js'
+import { Brokers } from './brokers.js'
+import type { Caller } from './callers.js'
+import { problemOf } from './problem.js'
+
+/**
+ * Sets `isAccepted` if a broker accepts the caller. While none can be asked, the request goes on and meets that
+ * failure itself.
+ *
+ * @throws Problem if a broker refuses the user or the password
+ */
+export async function logIn(caller: Caller, topic: string): Promise<void> {
+  try {
+    const { instance, config } = await caller.client(Brokers.KIND)
+    const address = await anyBroker(instance, wrapNamespace(config.namespace, topic))
+    if (address === undefined) return
+    // Without a group it needs no permission.
+    await instance.brokerApi.heartbeat(address, encodeHeartbeat(instance.clientId, [], []), instance.waitOptions())
+    caller.isAccepted = true
+  } catch (error) {
+    const isDenial = error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION
+    if (isDenial && isUnauthenticated(error.remark)) throw problemOf(error, `topic ${topic}`)
+  }
+}
+
+/** One of the topic if that exists, because a proxy does not list the cluster. */
+async function anyBroker(instance: ClientInstance, topic: string): Promise<string | undefined> {
+  const { nameServerApi } = instance
+  const route = await nameServerApi.getTopicRoute(topic, instance.waitOptions())
+  if (route !== undefined) return route.brokerDatas.flatMap(({ brokerAddrs }) => [...brokerAddrs.values()])[0]
+  const { body } = await nameServerApi.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, instance.waitOptions())
+  // As `ClusterInfo.java` writes it.
+  const info = parseFastJson(body, 'the cluster info') as { brokerAddrTable: Record<string, { brokerAddrs: object }> }
+  return Object.values(info.brokerAddrTable).flatMap(({ brokerAddrs }) => Object.values(brokerAddrs))[0]
+}
