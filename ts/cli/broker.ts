@@ -227,7 +227,8 @@ async function serveGateway(
   if (!Object.keys(options).some(flag => flag.startsWith('gateway'))) return undefined
   const { serveBrokerGateway } = await import('./broker-gateway.js')
   const tls = clientTls(terminal, server, options)
-  if (options.tlsCa !== undefined && typeof tls === 'object' && tls.cert === undefined) {
+  const { tlsCa, tlsClientAuth = tlsCa === undefined ? 'none' : 'require' } = options
+  if (tlsClientAuth === 'require' && typeof tls === 'object' && tls.cert === undefined) {
     throw new Error(
       'the broker asks for client certificates, so its gateway needs ROCKETMQ_TLS_CERT and ROCKETMQ_TLS_KEY'
     )
