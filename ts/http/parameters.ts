@@ -70,17 +70,23 @@ export function readQuery<Table extends Parameters>(table: Table, query: string)
   for (const pair of query === '' ? [] : query.split('&')) {
     if (pair === '') continue
     const at = pair.includes('=') ? pair.indexOf('=') : pair.length
-    const [key, value] = [pair.slice(0, at), pair.slice(at + 1)].map(part => decoded(part.replaceAll('+', ' ')))
-    const [, name = key!, member] = /^(\w+)\[(.*)\]$/s.exec(key!) ?? []
+    const key = decodedInQuery(pair.slice(0, at))
+    const value = decodedInQuery(pair.slice(at + 1))
+    const withMember = key.endsWith(']') ? /^(\w+)\[(.*)\]$/s.exec(key) : null
+    const name = withMember?.[1] ?? key
     if (!Object.hasOwn(table, name)) {
       const known = Object.keys(table)
       throw invalid(`there is no parameter ${quotedName(name)}${known.length > 0 ? suggestion(name, known) : ''}`)
     }
     if (value === '') throw invalid(`${name} is empty; leave it out`)
-    values[name] = table[name]!.parse(name, value!, values[name], member)
+    values[name] = table[name]!.parse(name, value, values[name], withMember?.[2])
   }
   // Each value is from the parser of its name.
   return values as ValuesOf<Table>
+}
+
+function decodedInQuery(encoded: string): string {
+  return decoded(encoded.includes('+') ? encoded.replaceAll('+', ' ') : encoded)
 }
 
 /** Unlike `URLSearchParams`, it does not replace what is not UTF-8. @throws Problem */

@@ -41,13 +41,29 @@ export const SEND_MESSAGE: Route = {
     const data = await call.body(call.shared.config.maxMessageSize)
     const body = event !== undefined && data.length === 0 ? NO_DATA : data
     const producer = await caller.client(PRODUCER)
+    await endOfRound()
     try {
-      const stored = storedOf(await producer.send({ ...fields, topic, body, properties, deduplicationId }))
+      const stored = storedOf(await producer.send(Object.assign(fields, { topic, body, properties, deduplicationId })))
       call.respond(stored.status, stored)
     } catch (error) {
       throw sendProblem(error, topic)
     }
   }
+}
+
+let round: Promise<void> | undefined
+
+/**
+ * Resolves when the event loop has read all requests that have arrived. A producer writes at the end of each tick, and
+ * each connection has its own, so every message would cost a system call.
+ */
+function endOfRound(): Promise<void> {
+  return (round ??= new Promise(resolve => {
+    setImmediate(() => {
+      round = undefined
+      resolve()
+    })
+  }))
 }
 
 function merged(event: Map<string, string>, own: ReadonlyMap<string, string> = new Map()): Map<string, string> {
