@@ -28,7 +28,11 @@ export async function fetchGroupSettings(
   instance: ClientInstance,
   address: string,
   group: string
-): Promise<{ readonly retryMaxTimes?: unknown; readonly consumeEnable?: unknown }> {
+): Promise<{
+  readonly retryMaxTimes?: unknown
+  readonly consumeEnable?: unknown
+  readonly consumeMessageOrderly?: unknown
+}> {
   const code = RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG
   const { body } = await instance.brokerApi.invoke(address, code, { group }, instance.waitOptions())
   return parseFastJson(body, 'the group settings') ?? {}
