@@ -11,6 +11,9 @@ import { Problem } from './problem.js'
 /** The bodies of all requests in progress may have this many bytes. */
 const MAX_HELD_BYTES = 256 * 1024 * 1024
 
+/** A connection is closed if its caller reads nothing of a response for this long. */
+export const STALL_MS = 60_000
+
 /** For each connection on which a call has waited. */
 const CLOSED = new WeakMap<object, AbortSignal>()
 
@@ -138,6 +141,30 @@ export class Call implements AbortListener {
     this.caller.isAccepted = true
     respond(this.response, status, 'application/json', JSON.stringify(value))
   }
+
+  /**
+   * Responds with 200, and waits until the operating system has all of it. False if the connection has closed before:
+   * the caller has gone or stalled, or a shutdown has reached its limit.
+   */
+  async deliver(json: string): Promise<boolean> {
+    const { request, response, gone } = this
+    this.caller.isAccepted = true
+    if (request.socket.destroyed) return false
+    writeHead(response, 200, 'application/json', json)
+    response.setTimeout(STALL_MS)
+    const isWritten = await new Promise<boolean>(resolve => {
+      const closing = { handleAbort: () => resolve(false) }
+      listenToAbort(gone, closing)
+      response.write(json, error => {
+        stopListening(gone, closing)
+        // A write that is cancelled has no error.
+        resolve(!error && !request.socket.destroyed)
+      })
+    })
+    // Only now, because `Server#close()` cuts the connection of an ended response, however much is unwritten.
+    response.end()
+    return isWritten
+  }
 }
 
 /** Messages have users' text, which no browser may take for a page or a script. */
@@ -150,7 +177,17 @@ export function respond(
   body: string,
   more?: OutgoingHttpHeaders
 ): void {
+  writeHead(response, status, type, body, more)
+  response.end(body)
+}
+
+function writeHead(
+  response: ServerResponse,
+  status: number,
+  type: string,
+  body: string,
+  more?: OutgoingHttpHeaders
+): void {
   const length = Buffer.byteLength(body)
   response.writeHead(status, { 'content-type': type, 'content-length': length, ...COMMON_HEADERS, ...more })
-  response.end(body)
 }

@@ -7,7 +7,7 @@ import { MessagesExpiredError } from '../consumer/queues/expired-error.js'
 import { MessagesDamagedError } from '../client/damaged-error.js'
 import type { ErrorReporter } from '../diagnostics.js'
 import type { Call, Route } from './call.js'
-import { COMMON_HEADERS } from './call.js'
+import { COMMON_HEADERS, STALL_MS } from './call.js'
 import { logIn } from './login.js'
 import { messageJson } from './message-json.js'
 import { readQuery, text } from './parameters.js'
@@ -16,8 +16,6 @@ import { Problem, invalid } from './problem.js'
 const TYPE = 'text/event-stream'
 /** Proxies cut a connection that is silent for 30 s or more. */
 const COMMENT_MS = 15_000
-/** A reader that takes nothing for this long is cut off. It loses nothing, since it resumes by its last id. */
-const STALL_MS = 60_000
 const RECONNECT_MS = 1_000
 
 const PARAMETERS = {
@@ -105,6 +103,7 @@ function startOf(from: string | undefined): string | Date | undefined {
 }
 
 async function drains(response: ServerResponse, signal: AbortSignal): Promise<boolean> {
+  // The reader loses nothing, since it resumes by its last id.
   const stalled = setTimeout(() => response.destroy(), STALL_MS)
   try {
     await once(response, 'drain', { signal })
