@@ -6,6 +6,8 @@ import { noEffect } from './ignored-words.js'
 
 export interface PostFlags {
   readonly post?: string
+  readonly namespace?: string
+  readonly count?: number
   readonly postConcurrency: number
   /** In milliseconds, as is the back-off. */
   readonly postTimeout: number
@@ -54,7 +56,9 @@ export async function pusherOf(flags: PostFlags, env: NodeJS.ProcessEnv): Promis
   const keys = await signingKeys(env)
   const { Pusher } = await import('../http/push/pusher.js')
   const { postConcurrency: concurrency, postTimeout: timeoutMs, postAttempts: attempts, postBackoff: backoffMs } = flags
-  return new Pusher({ url, keys, concurrency, timeoutMs, attempts, backoffMs })
+  const { count = Infinity } = flags
+  const namespace = flags.namespace || undefined
+  return new Pusher({ url, keys, concurrency, timeoutMs, attempts, backoffMs, count, namespace })
 }
 
 async function signingKeys(env: NodeJS.ProcessEnv): Promise<Buffer[]> {

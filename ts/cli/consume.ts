@@ -17,7 +17,6 @@ interface Options extends ConnectionFlags, PostFlags {
   readonly group: string
   readonly tags: string
   readonly fromFirst?: true
-  readonly count?: number
   readonly json?: true
 }
 

@@ -140,6 +140,25 @@ describe('rocketmq-native consume --post', () => {
     assert.match(stderr, /^(warning: .*\n){10}warning: 5 more failures not shown\nposted 1 message, 15 calls failed\n$/)
   })
 
+  it('posts no more than can count, and leaves the others their attempts', async () => {
+    using endpoint = await serve((response, call) => response.writeHead(call === 1 ? 400 : 200).end())
+    await Promise.all(Array.from({ length: 8 }, () => send('Counted')))
+    await succeeds(words('Counted', endpoint.url, '--count 3 --post-backoff 1h'), env())
+    assert.equal(endpoint.calls.length, 4)
+    await succeeds(words('Counted', endpoint.url, '--count 4'), env())
+    assert.deepEqual(
+      endpoint.calls.map(({ headers }) => headers['rocketmq-attempt']),
+      Array(8).fill('1')
+    )
+  })
+
+  it('names the topic without its namespace', async () => {
+    using endpoint = await serve()
+    await send('shop%Spaced')
+    await succeeds(words('Spaced', endpoint.url, '--namespace shop --count 1'), env())
+    assert.equal(endpoint.calls[0]!.headers['rocketmq-topic'], 'Spaced')
+  })
+
   it('finishes and acknowledges a call in progress at Ctrl-C', async () => {
     const held: ServerResponse[] = []
     using endpoint = await serve(response => held.push(response))
@@ -155,6 +174,7 @@ describe('rocketmq-native consume --post', () => {
 
   for (const [line, secret, error] of [
     ['--post http://127.0.0.1/ --namespace shop', SECRETS[0], /--post needs a consumer group of its own/],
+    ['-g G --post http://ann:hidden%@127.0.0.1/', SECRETS[0], /password has a %.*%25/],
     ['-g G --post ftp://hidden', SECRETS[0], /--post must be a URL/],
     ['-g G --post http://127.0.0.1/', '', /export ROCKETMQ_WEBHOOK_SECRET="whsec_\$\(openssl rand/],
     ['-g G --post http://127.0.0.1/', `${SECRETS[0]},whsec_hidden`, /secret 2 in ROCKETMQ_WEBHOOK_SECRET must be/]

@@ -22,7 +22,7 @@ export class Endpoint {
 
   constructor(url: URL, timeoutMs: number) {
     this.#agent = new (url.protocol === 'https:' ? HttpsAgent : Agent)({ keepAlive: true, timeout: IDLE_MS })
-    this.#options = { ...urlToHttpOptions(url), method: 'POST', agent: this.#agent }
+    this.#options = { ...optionsOf(url), method: 'POST', agent: this.#agent }
     this.#timeoutMs = timeoutMs
   }
 
@@ -65,6 +65,14 @@ export class Endpoint {
       })
       call.end(body)
     })
+  }
+}
+
+function optionsOf(url: URL): RequestOptions {
+  try {
+    return urlToHttpOptions(url)
+  } catch (cause) {
+    throw new Error("the URL's user or password has a % that is no valid escape; write it as %25", { cause })
   }
 }
 

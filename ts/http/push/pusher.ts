@@ -27,6 +27,10 @@ export interface PushOptions {
   readonly attempts: number | undefined
   /** The delay of the first retry, which doubles with each further one. */
   readonly backoffMs: number
+  /** How many messages to post with success. */
+  readonly count: number
+  /** The endpoint gets topics without it. */
+  readonly namespace: string | undefined
 }
 
 interface Pausable {
@@ -41,6 +45,9 @@ export class Pusher implements Disposable {
   readonly #options: PushOptions
   readonly #endpoint: Endpoint
   readonly #retryAfterMs = new WeakMap<MessageExt, number>()
+  /** The calls that have succeeded, or still may. */
+  #counted = 0
+  #isPaused = false
   #unavailableInARow = 0
   #pauseMs = FIRST_PAUSE_MS
   #pause: NodeJS.Timeout | undefined
@@ -65,11 +72,25 @@ export class Pusher implements Disposable {
   /**
    * Resolves if the endpoint has responded with a 2xx.
    *
-   * @param consumer is paused while the endpoint is down, so that a backlog does not spend its attempts on that
+   * @param consumer is paused while the endpoint is down, so that a backlog does not spend its attempts on that,
+   * and while the calls in progress could complete the count
    * @throws Error with the status, or the reason why there is none
    */
   async post(message: MessageExt, consumer: Pausable): Promise<void> {
-    const outcome = await this.#endpoint.post(requestOf(message, this.#options.keys))
+    this.#counted++
+    this.#pauseOrResume(consumer)
+    try {
+      await this.#call(message, consumer)
+    } catch (error) {
+      this.#counted--
+      this.#pauseOrResume(consumer)
+      throw error
+    }
+  }
+
+  async #call(message: MessageExt, consumer: Pausable): Promise<void> {
+    const { keys, namespace } = this.#options
+    const outcome = await this.#endpoint.post(requestOf(message, keys, namespace))
     const { status } = outcome
     const retryAfterMs = status === undefined ? 0 : outcome.retryAfterMs
     if (status === undefined || UNAVAILABLE.has(status)) this.#noteUnavailable(consumer, retryAfterMs)
@@ -101,11 +122,18 @@ export class Pusher implements Disposable {
     if (++this.#unavailableInARow < DOWN_AFTER || this.#pause !== undefined) return
     const pauseMs = Math.min(Math.max(this.#pauseMs, retryAfterMs), MAX_PAUSE_MS)
     this.#pauseMs = pauseMs * 2
-    consumer.pause()
     this.#pause = setTimeout(() => {
       this.#pause = undefined
-      consumer.resume()
+      this.#pauseOrResume(consumer)
     }, pauseMs)
+  }
+
+  #pauseOrResume(consumer: Pausable): void {
+    const mustPause = this.#pause !== undefined || this.#counted >= this.#options.count
+    if (mustPause === this.#isPaused) return
+    this.#isPaused = mustPause
+    if (mustPause) consumer.pause()
+    else consumer.resume()
   }
 }
 

@@ -1,4 +1,5 @@
 /** A message as an HTTP request. Its sender chooses its fields, so none may set or split a header. */
+import { withoutNamespace } from '../../client/namespace.js'
 import { retriesUsed } from '../../consumer/config/attempts.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { sentProperties } from '../message-json.js'
@@ -11,7 +12,7 @@ export interface PushRequest {
 }
 
 /** The request for one attempt of a message, signed with each key. */
-export function requestOf(message: MessageExt, keys: readonly Buffer[]): PushRequest {
+export function requestOf(message: MessageExt, keys: readonly Buffer[], namespace?: string): PushRequest {
   const isEvent = message.getProperty(`${EVENT_PROPERTY}specversion`) !== undefined
   const body = isEvent && message.body.equals(NO_DATA) ? Buffer.alloc(0) : message.body
   // Dots separate the signed parts.
@@ -22,7 +23,7 @@ export function requestOf(message: MessageExt, keys: readonly Buffer[]): PushReq
   if (!isEvent) headers['content-type'] = 'application/octet-stream'
 
   const fields = {
-    'rocketmq-topic': message.topic,
+    'rocketmq-topic': withoutNamespace(namespace, message.topic),
     'rocketmq-tags': message.tags,
     'rocketmq-keys': message.keys,
     'rocketmq-ordering-key': message.orderingKey,
