@@ -10,10 +10,13 @@ import { readSimpleConsumerOptions } from '../consumer/pop/options.js'
 import type { Target } from './call.js'
 import type { Caller, ClientKind } from './callers.js'
 import { Problem } from './problem.js'
-
 import type { Place } from './receive/handle.js'
 
 const GROUP = 'rocketmq-native-gateway-settle'
+
+export function noSuchTopic(name: string): Problem {
+  return new Problem('not-found', `topic ${name} does not exist; create it, or send a message to it`)
+}
 
 export class Brokers {
   static readonly KIND: ClientKind<Brokers> = {
@@ -55,7 +58,7 @@ export class Brokers {
     checkTopic(topic)
     checkGroup('group', group, 'DEFAULT_CONSUMER')
     if ((instance.routes.get(topic) ?? (await instance.updateTopicRoute(topic))) === undefined) {
-      throw new Problem('not-found', `topic ${target.topic} does not exist; create it, or send a message to it`)
+      throw noSuchTopic(target.topic)
     }
     this.#topics.add(topic)
     return { topic, group }

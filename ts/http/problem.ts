@@ -24,7 +24,7 @@ export const PROBLEMS = {
   'not-found': { status: 404, title: 'There is no such thing' },
   'method-not-allowed': { status: 405, title: 'The method is not allowed' },
   'request-timeout': { status: 408, title: 'The request has not arrived in time', retryable: true },
-  'handle-expired': { status: 410, title: 'The message was settled or has become visible again' },
+  'handle-expired': { status: 410, title: 'The invisible time of the handle has ended' },
   'too-large': { status: 413, title: 'The request is too large' },
   'unsupported-encoding': { status: 415, title: 'The content encoding is not supported' },
   'not-supported': { status: 422, title: 'The broker does not support this' },

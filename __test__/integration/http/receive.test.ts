@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type IncomingMessage, request as httpRequest } from 'node:http'
+import { text } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
 import { examineGroup } from '../../../ts/doctor/group.js'
 import { handleOf } from '../../../ts/http/receive/handle.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { Admin, type Gateway, startGateway, startServer } from '../../../ts/index.js'
+import { Admin, type Gateway, PushConsumer, SimpleConsumer, startGateway, startServer } from '../../../ts/index.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { FakeCluster, reply } from '../../support/fakes/fake-server.js'
 import { as, call } from '../../support/gateway.js'
@@ -22,6 +25,16 @@ async function deadLetters(admin: Admin, group: string) {
     return found.length > 0 && found.map(({ body, failure }) => [body.toString(), failure?.message])
   })
 }
+
+/** A response that is larger than the buffers of a connection, and of which nothing is read yet. */
+async function unreadResponse(gateway: Gateway, name: string): Promise<IncomingMessage> {
+  const url = `${gateway.url}/v1/topics/${name}/groups/${name}/receive?invisibleTimeMs=3600000`
+  const [response] = await once(httpRequest(url, { method: 'POST', agent: false }).end(), 'response')
+  return response
+}
+
+/** Its JSON has 18 MB. */
+const ZEROS = '\0'.repeat(3_000_000)
 
 describe('receiving over HTTP', { concurrency: true }, () => {
   let setup: Awaited<ReturnType<typeof setUp>>
@@ -213,6 +226,71 @@ describe('receiving over HTTP', { concurrency: true }, () => {
     assert.equal(await setup.lagOf('shop%billing'), 0)
   })
 
+  it('finishes a response at shutdown', async () => {
+    await scene('Flushed', ZEROS)
+    await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress, onError })
+    const response = await unreadResponse(gateway, 'Flushed')
+    const [, json] = await Promise.all([gateway.shutdown(), text(response)])
+    assert.equal(JSON.parse(json).messages[0].body.length, ZEROS.length)
+  })
+
+  it('hands back the messages of a response that its caller or a shutdown cuts', async () => {
+    const { there } = await scene('Cut', ZEROS)
+    await using gateway = await startGateway({
+      namesrvAddr: setup.server.nameServerAddress,
+      sendMsgTimeout: 100,
+      onError
+    })
+    ;(await unreadResponse(gateway, 'Cut')).destroy()
+    const stalled = await unreadResponse(gateway, 'Cut')
+    await gateway.shutdown()
+    stalled.destroy()
+    assert.equal((await there.next()).attempt, 1)
+  })
+
+  it('limits the bytes of a response, and hands the rest back', async () => {
+    const { here } = await scene('Huge', 'a', ZEROS, 'b')
+    const sizes: number[] = []
+    while (sizes.length < 3) {
+      const messages = await here.receive('max=32&invisibleTimeMs=3600000')
+      assert.deepEqual(
+        messages.map(({ attempt }) => attempt),
+        [1]
+      )
+      sizes.push(messages[0]!.body.length)
+    }
+    assert.deepEqual(sizes, [1, ZEROS.length, 1])
+  })
+
+  it('refuses a group that is ordered or pulls, and shares one that pops', async () => {
+    const { admin, server } = setup
+    const { here } = await scene('Shared', 'a')
+    await admin.groups.create('ordered', { consumeMessageOrderly: true })
+    assert.match((await worker(one, 'Shared', 'ordered').poll()).body.detail, /ordered.*keeps no order/)
+    const options = { namesrvAddr: server.nameServerAddress, onError }
+    await using pulling = new PushConsumer({ ...options, consumerGroup: 'pulling' })
+    pulling.subscribe('Shared', '*', () => undefined)
+    await pulling.start()
+    assert.match((await worker(one, 'Shared', 'pulling').poll()).body.detail, /has consumers that pull/)
+    await using popping = new SimpleConsumer({
+      ...options,
+      consumerGroup: 'Shared',
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
+    })
+    popping.subscribe('Shared', '*')
+    await popping.start()
+    assert.equal((await here.next()).body, 'a')
+  })
+
+  it('tells a deleted and a write-only topic from a quiet one', async () => {
+    const { here } = await scene('Deleted')
+    assert.deepEqual(await here.receive('waitMs=0'), [])
+    await setup.admin.topics.delete('Deleted')
+    for (let i = 0; i < 3; i++) assert.equal((await here.poll('waitMs=0')).status, 404)
+    await setup.admin.topics.create('Blind', { perm: 2 })
+    assert.equal((await worker(one, 'Blind', 'Blind').poll('waitMs=0')).status, 403)
+  })
+
   it('is busy beyond maxPolls, and ends a poll with no messages at shutdown', async () => {
     await scene('Limited')
     await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress, maxPolls: 1, onError })
@@ -255,6 +333,14 @@ it('needs only Sub on topic and group, and goes by the user of each request', as
     'dead'
   )
   assert.deepEqual(await deadLetters(admin, 'billing'), [['a', 'why']])
+
+  await using second = await startGateway({ namesrvAddr, onError })
+  const elsewhere = worker(second, 'Orders', 'billing', as('ann', keyOf('ann').secretKey))
+  assert.equal((await elsewhere.poll('waitMs=0')).status, 200)
+  await using pulling = new PushConsumer({ namesrvAddr, consumerGroup: 'billing', credentials: keyOf('root'), onError })
+  pulling.subscribe('Orders', '*', () => undefined)
+  await pulling.start()
+  assert.match((await elsewhere.poll('tags=new')).body.detail, /needs Get on the group/)
 })
 
 it('hides no more than it returns with several brokers, and serves while one is down', async () => {

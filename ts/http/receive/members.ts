@@ -5,9 +5,11 @@
 import { randomUUID } from 'node:crypto'
 import { abortable } from '../../client/abortable.js'
 import { clientRegistry } from '../../client/client-registry.js'
+import { withoutNamespace } from '../../client/namespace.js'
 import { retriesUsed } from '../../consumer/config/attempts.js'
 import { withPushDefaults } from '../../consumer/config/options.js'
 import { DeliveryHooks } from '../../consumer/lite-pull/delivery-hooks.js'
+import type { GroupMember } from '../../consumer/member/group-member.js'
 import { Membership } from '../../consumer/member/membership.js'
 import { readSimpleConsumerOptions } from '../../consumer/pop/options.js'
 import type { ReceiveRequest } from '../../consumer/pop/receives.js'
@@ -16,9 +18,12 @@ import type { HeldMessages } from '../../consumer/queues/arrivals.js'
 import { buildSubscriptionData } from '../../consumer/subscription/subscription.js'
 import { AbortedError, asRocketMQError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { subscribeQueues } from '../../route/topic-route-data.js'
+import { Brokers, noSuchTopic } from '../brokers.js'
 import type { Caller, ClientKind } from '../callers.js'
 import { Problem } from '../problem.js'
 import type { Delivery, Place } from './handle.js'
+import { MEMBER_PREFIX, checkJoinable } from './joinable.js'
 
 /** A member leaves its group after this long without a poll. Until then the brokers apply its filter to the group. */
 const IDLE_MS = 60_000
@@ -36,7 +41,26 @@ export interface Delivered {
 
 /** The next poll may go to another gateway, so nothing is kept for it. */
 class Polls extends Receives {
+  readonly #member: GroupMember
   #waiting = 0
+
+  constructor(...given: ConstructorParameters<typeof Receives>) {
+    super(...given)
+    this.#member = given[0]
+  }
+
+  /** A consumer waits for its topic, so one that cannot be read would look like a quiet one. @throws Problem */
+  async checkReadable(topic: string): Promise<void> {
+    const { instance, config } = this.#member
+    const known = instance.routes.get(topic)
+    if (known !== undefined && subscribeQueues(topic, known).length > 0) return
+    const route = await instance.updateTopicRoute(topic)
+    const name = withoutNamespace(config.namespace, topic)
+    if (route === undefined) throw noSuchTopic(name)
+    // A route without brokers is an outage, which a poll waits through.
+    if (route.queueDatas.length === 0 || subscribeQueues(topic, route).length > 0) return this.receiver.update()
+    throw new Problem('forbidden', `topic ${name} has no queue that may be read; give it the permission to read`)
+  }
 
   override async receive(request: ReceiveRequest): Promise<MessageExt[]> {
     this.#waiting++
@@ -71,13 +95,13 @@ class Member {
   /** Set once it has started. */
   #polls: Polls | undefined
 
-  constructor({ options }: Caller, place: Place, tags: string) {
+  constructor(caller: Caller, place: Place, tags: string) {
     this.place = place
     const subscription = buildSubscriptionData(place.topic, tags, Date.now())
     const config = readSimpleConsumerOptions({
-      ...options,
+      ...caller.options,
       // A client has one member of a group, and a broker refuses its whole heartbeat for one forbidden group.
-      instanceName: `gateway-${randomUUID()}`,
+      instanceName: MEMBER_PREFIX + randomUUID(),
       consumerGroup: place.group,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
     })
@@ -94,7 +118,11 @@ class Member {
     })
     membership.subscribe(subscription)
     this.#membership = membership
-    this.#started = membership.lifecycle.start(undefined).then(() => (this.#polls = polls))
+    this.#started = caller
+      .client(Brokers.KIND)
+      .then(brokers => checkJoinable(brokers, place))
+      .then(() => membership.lifecycle.start(undefined))
+      .then(() => (this.#polls = polls))
   }
 
   async receive({ maxMessages, invisibleTimeMs, waitMs: wholeMs, signal }: Poll): Promise<Delivered[]> {
@@ -102,6 +130,7 @@ class Member {
     const polls = this.#polls ?? (await abortable('joining the group', this.#started, signal))
     const { error, leases } = polls.receiver
     if (error !== undefined && !asRocketMQError(error).retryable) throw error
+    await polls.checkReadable(this.place.topic)
     const waitMs = Math.max(0, Math.ceil(deadlineMs - performance.now()))
     const messages = await polls.receive({ maxMessages, invisibleTimeMs, waitMs, signal })
     return messages.map(message => ({

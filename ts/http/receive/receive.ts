@@ -9,7 +9,9 @@ import { messageJson } from '../message-json.js'
 import { readQuery, text, whole } from '../parameters.js'
 import { Problem, invalid } from '../problem.js'
 import { Brokers } from '../brokers.js'
+import type { Place } from './handle.js'
 import { HANDLE_SCHEMA, handleOf } from './handle.js'
+import type { Delivered } from './members.js'
 import { Members } from './members.js'
 import { Settlement } from './settlement.js'
 
@@ -17,6 +19,8 @@ import { Settlement } from './settlement.js'
 const MAX_WAIT_MS = 20_000
 const INVISIBLE_TIME_MS = 30_000
 const MAX_BODY_BYTES = 1_024
+/** A single message may exceed it. */
+const MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 
 const PARAMETERS = {
   max: whole('The most messages to return. The default is 1.', 1, MAX_POP_MESSAGES),
@@ -87,18 +91,37 @@ async function receive(call: Call): Promise<void> {
   const place = await brokers.locate(target)
   const members = await caller.client(Members.KIND)
   const received = await members.receive(place, { maxMessages, waitMs, invisibleTimeMs, tags, signal })
-  if (call.request.socket.destroyed) {
-    const settlement = new Settlement(brokers, place)
-    const report = (error: unknown): void => call.shared.report(toError(error), 'handing messages back')
-    await Promise.all(received.map(({ delivery }) => settlement.release(delivery).catch(report)))
-    return
+  let isDelivered = false
+  try {
+    const fitting = thoseThatFit(place, received)
+    // Before the response, so that the caller's next receive finds them.
+    await handBack(call, brokers, place, received.splice(fitting.length))
+    isDelivered = await call.deliver(`{"messages":[${fitting.join(',')}]}`)
+  } finally {
+    if (!isDelivered) await handBack(call, brokers, place, received)
   }
-  const messages = received.map(({ message, delivery }) => ({
-    ...messageJson(message),
-    handle: handleOf(place, delivery),
-    attempt: delivery.retries + 1
-  }))
-  call.respond(200, { messages })
+}
+
+/** The first messages as JSON, in which a body can take six times its size. */
+function thoseThatFit(place: Place, received: readonly Delivered[]): string[] {
+  const texts: string[] = []
+  let bytes = '{"messages":[]}'.length
+  for (const { message, delivery } of received) {
+    const handle = handleOf(place, delivery)
+    const json = JSON.stringify({ ...messageJson(message), handle, attempt: delivery.retries + 1 })
+    bytes += Buffer.byteLength(json) + ','.length
+    if (bytes > MAX_RESPONSE_BYTES && texts.length > 0) break
+    texts.push(json)
+  }
+  return texts
+}
+
+/** It costs them no attempt. Never rejects. */
+async function handBack(call: Call, brokers: Brokers, place: Place, unsent: readonly Delivered[]): Promise<void> {
+  if (unsent.length === 0) return
+  const settlement = new Settlement(brokers, place)
+  const report = (error: unknown): void => call.shared.report(toError(error), 'handing messages back')
+  await Promise.all(unsent.map(({ delivery }) => settlement.release(delivery).catch(report)))
 }
 
 /** Some clients cannot post without a body. */
