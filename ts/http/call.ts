@@ -143,14 +143,14 @@ export class Call implements AbortListener {
   }
 
   /**
-   * Responds with 200, and waits until the operating system has all of it. False if the connection has closed before:
-   * the caller has gone or stalled, or a shutdown has reached its limit.
+   * Responds with a result that can be large, and waits until the operating system has all of it. False if the
+   * connection has closed before: the caller has gone or stalled, or a shutdown has reached its limit.
    */
-  async deliver(json: string): Promise<boolean> {
+  async deliver(status: number, json: string): Promise<boolean> {
     const { request, response, gone } = this
     this.caller.isAccepted = true
     if (request.socket.destroyed) return false
-    writeHead(response, 200, 'application/json', json)
+    writeHead(response, status, 'application/json', json)
     response.setTimeout(STALL_MS)
     const isWritten = await new Promise<boolean>(resolve => {
       const closing = { handleAbort: () => resolve(false) }

@@ -96,7 +96,7 @@ async function receive(call: Call): Promise<void> {
     const fitting = thoseThatFit(place, received)
     // Before the response, so that the caller's next receive finds them.
     await handBack(call, brokers, place, received.splice(fitting.length))
-    isDelivered = await call.deliver(`{"messages":[${fitting.join(',')}]}`)
+    isDelivered = await call.deliver(200, `{"messages":[${fitting.join(',')}]}`)
   } finally {
     if (!isDelivered) await handBack(call, brokers, place, received)
   }

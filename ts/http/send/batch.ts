@@ -79,7 +79,7 @@ export const SEND_BATCH: Route = {
       line.result = await producer.send(line.message).then(storedOf, error => sendProblem(error, topic))
     }
     await Promise.all([sendInOrder(producer, atOnce, call), ...delayed.map(sendAlone)])
-    respondWith(
+    await respondWith(
       call,
       lines.map(({ result }) => result!)
     )
@@ -103,12 +103,13 @@ async function sendInOrder(producer: Producer, lines: readonly Line[], call: Cal
   }
 }
 
-function respondWith(call: Call, results: readonly (Stored | Problem)[]): void {
+async function respondWith(call: Call, results: readonly (Stored | Problem)[]): Promise<void> {
   const problems = results.filter(result => result instanceof Problem)
   const [first] = problems
   if (problems.length === results.length && problems.every(({ code }) => code === first!.code)) throw first
   const cause = problems.find(({ status }) => status >= 500)?.cause
   if (cause !== undefined) call.shared.report(toError(cause), 'sending a batch')
   const status = results.every(result => result.status <= 201) ? 200 : 207
-  call.respond(status, { stored: results.length - problems.length, failed: problems.length, results })
+  const failed = problems.length
+  await call.deliver(status, JSON.stringify({ stored: results.length - failed, failed, results }))
 }
