@@ -47,12 +47,17 @@ function settings(which) {
       return key === undefined ? [] : [[key, [value, meaning[0].toUpperCase() + meaning.slice(1)]]]
     })
   )
-  const keys = [...read('crates/broker-core/src/config/settings.rs').matchAll(/(?:setting!\(|key: )"(\w+)"/g)]
-  const rows = keys.map(([, key]) => {
+  const definitions = read('crates/broker-core/src/config/settings.rs').matchAll(
+    /setting!\(\s*"(?<short>\w+)"[^)]*\)|key: "(?<long>\w+)".*?changes_while_running: \w+/gs
+  )
+  const rows = [...definitions].map(({ 0: definition, groups }) => {
+    const key = groups.short ?? groups.long
     if (!docs.has(key)) throw new Error(`the docs of the setting ${key} tell no default`)
-    return [`\`${key}\``, ...docs.get(key)]
+    const [value, meaning] = docs.get(key)
+    const needsRestart = !/while running\s*\)$|changes_while_running: true$/.test(definition)
+    return [`\`${key}\``, value, needsRestart ? 'yes' : 'no', meaning]
   })
-  return { head: ['Setting', 'Default', 'Meaning'], rows }
+  return { head: ['Setting', 'Default', 'Restart', 'Meaning'], rows }
 }
 
 const PUSH_CONSUMER = 'consumer/config/options.ts#OWN_OPTIONS'
