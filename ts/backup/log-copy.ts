@@ -8,7 +8,7 @@ import { FILE_BYTES } from './uploads.js'
 
 /** A file of this size is never joined with what follows it. */
 const LARGE_BYTES = 4 * 1024 * 1024
-/** A file below this size always is. */
+/** A file below this size is copied again together with what follows it, however little that is. */
 const SMALL_BYTES = 64 * 1024
 const BLANK_HEAD_BYTES = 8
 
@@ -105,7 +105,8 @@ async function readPages({ source }: CopyContext, start: number): Promise<LogPag
   const pages: LogPage[] = []
   for (let from = start; ;) {
     const page = await source.log(from, logEnd)
-    // A blank is the same in many logs, so it could not tell whose records are before it. It gets a file of its own.
+    // A file's last record identifies the log that it is from. The blank that pads the end of a log file is the same
+    // in many logs, so it gets a file of its own.
     if (page.records.length === BLANK_HEAD_BYTES && pages.length > 0) return pages
     pages.push(page)
     const { next } = page

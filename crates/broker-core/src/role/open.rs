@@ -65,11 +65,15 @@ pub(super) fn open_core(
     let store = MessageStore::open(live_config.get().store.clone(), Arc::clone(fs), Arc::clone(clock))?;
     let lacks_tables =
         || store.max_physical_offset() > 0 && fs.exists(&root.join(tables::TOPICS)).is_ok_and(|exists| !exists);
-    if let Some(Err(error)) =
-        runs.as_ref().filter(|_| store.has_lost_flushed_records() || lacks_tables()).map(RunFile::start_anew)
+    if let Some(runs) = &runs
+        && (store.has_lost_flushed_records() || lacks_tables())
     {
-        // It has taken effect in memory, which is what the controller gets.
-        tracing::warn!(cause = %error, "cannot record that this replica is incomplete");
+        // The earlier runs no longer count, so that no election takes this replica for a complete one.
+        let recorded = runs.start_anew();
+        if let Err(error) = recorded {
+            // The change has taken effect in memory, which is what the controller gets.
+            tracing::warn!(cause = %error, "cannot record that this replica is incomplete");
+        }
     }
     if store.has_lost_flushed_records() {
         let cause = format!(

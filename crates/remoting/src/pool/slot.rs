@@ -19,7 +19,7 @@ pub struct Slot {
     /// `None` once it has left.
     descriptor: Mutex<Option<Descriptor>>,
     is_admitted: AtomicBool,
-    /// It counts for more than its address.
+    /// The connection counts for a user or for the nodes, and not only for its address.
     is_identified: AtomicBool,
     /// In units of [`UNREAD_UNIT_BYTES`].
     unread: AtomicU64,
@@ -106,10 +106,9 @@ impl Slot {
 
     /// Ends all its shares. The socket is closed by now.
     pub fn leave(&self) {
-        let descriptor = self.descriptor.lock().take();
-        if descriptor.map(drop).is_some() {
-            self.pool.leave(self.id);
-        }
+        let Some(descriptor) = self.descriptor.lock().take() else { return };
+        drop(descriptor);
+        self.pool.leave(self.id);
     }
 }
 

@@ -51,7 +51,8 @@ pub fn discard_as_dead_letter(
     report(group, topic, "moved to the dead letter topic", moved);
 }
 
-/// As `ts/consumer/pop/retries.ts#deliveryLimitError`. It tells readers that the letter's count includes a pop that nobody got.
+/// The same failure as `deliveryLimitError` in `ts/consumer/pop/intake.ts`. From its name, `Admin` knows that the dead
+/// letter's count of attempts includes one last pop that reached no handler.
 fn delivery_limit_failure(core: &Core, message: &PoppedMessage) -> String {
     let text = format!(
         "the message was delivered {} times, and the last delivery was not acknowledged within its invisible time",

@@ -106,7 +106,9 @@ impl ClusterState {
             let response = client.invoke(keeper, CHANGE_CLUSTER_STATE, &Fields(fields), body, timeout_of("")).await?;
             successful(CHANGE_CLUSTER_STATE, response)
         };
-        let mut after = (has_own_state && self.authenticates()).then(String::new);
+        let has_own_users = has_own_state && self.authenticates();
+        // Each page begins after the last name of the one before, and the first after the empty name.
+        let mut after = if has_own_users { Some(String::new()) } else { None };
         while let Some(last) = after {
             let export = move |Self { access, .. }: &Self| {
                 access.own_user().map(|node| access.export_users(&Selection::After(last), node))
