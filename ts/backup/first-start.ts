@@ -10,7 +10,7 @@ import { UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { toError } from '../errors.js'
 import { pause } from '../timers.js'
 import { contentOf } from './restore.js'
-import { Vacancy, isVacant } from './vacancy.js'
+import { EmptyNodeListener, isEmptyNode } from './empty-node.js'
 
 const POLL_MS = 500
 
@@ -37,9 +37,9 @@ export async function planStart(dataDir: string, membership: Membership | undefi
   const plan = membership.peers[0] === membership.node ? 'restoreAll' : 'restoreSettings'
   // The decision was made before the interruption, and no broker starts on the directory until the restore has ended.
   if (isInterrupted) return plan
-  await using vacancy = new Vacancy(membership.node)
+  await using listener = new EmptyNodeListener(membership.node)
   for (let reported: string | undefined; ; await pause(POLL_MS)) {
-    const ownProblem = await vacancy.announce().catch((error: unknown) => toError(error).message)
+    const ownProblem = await listener.announce().catch((error: unknown) => toError(error).message)
     const others = membership.peers.filter(peer => peer !== membership.node)
     const findings = await Promise.all(others.map(peer => ask(membership.requests, peer)))
     if (findings.some(({ hasCluster }) => hasCluster)) return 'clusterExists'
@@ -53,7 +53,7 @@ export async function planStart(dataDir: string, membership: Membership | undefi
 
 /** `doubt` says why a peer has not shown that it is empty. */
 async function ask(requests: AdminRequests, peer: string): Promise<{ hasCluster: boolean; doubt?: string }> {
-  if (await isVacant(peer)) return { hasCluster: false }
+  if (await isEmptyNode(peer)) return { hasCluster: false }
   const status = await controllerAt(requests, peer, {})
   if (status?.clusterId !== undefined || status?.hasQuorum === true) return { hasCluster: true }
   if (status?.state === 'waiting') return { hasCluster: false }

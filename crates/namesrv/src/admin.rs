@@ -10,9 +10,9 @@ use rocketmq_remoting::reply::{
 use rocketmq_remoting::task::spawn_blocking;
 
 use crate::NameServerConfig;
-use crate::kept::BLACK_LIST;
-use crate::kept::UpdateError;
 use crate::processor::NameServerService;
+use crate::stored_state::BLACK_LIST;
+use crate::stored_state::UpdateError;
 
 /// The other keys of Apache's `NamesrvConfig` and `NettyServerConfig`, as this name server behaves. 0 stands for a thread pool, queue or
 /// buffer size that it does not have.
@@ -27,18 +27,18 @@ const FIXED_SETTINGS: &str = "rocketmqHome= productEnvName=center clusterTest=fa
 
 impl NameServerService {
     pub(crate) fn put_kv_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
-        self.kept.put(field(request, "namespace")?, field(request, "key")?, field(request, "value")?)?;
+        self.stored.put(field(request, "namespace")?, field(request, "key")?, field(request, "value")?)?;
         self.answer_when_kept(from, request, out)
     }
 
     pub(crate) fn delete_kv_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
-        self.kept.remove(field(request, "namespace")?, field(request, "key")?);
+        self.stored.remove(field(request, "namespace")?, field(request, "key")?);
         self.answer_when_kept(from, request, out)
     }
 
     pub(crate) fn get_kv_config(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let (namespace, key) = (field(request, "namespace")?, field(request, "key")?);
-        let value = self.kept.get(namespace, key).ok_or_else(|| {
+        let value = self.stored.get(namespace, key).ok_or_else(|| {
             let remark = format!("No config item, Namespace: {namespace} Key: {key}");
             Refusal::new(response_code::QUERY_NOT_FOUND, remark)
         })?;
@@ -47,7 +47,7 @@ impl NameServerService {
 
     pub(crate) fn get_kv_list(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let namespace = field(request, "namespace")?;
-        let values = self.kept.namespace(namespace).ok_or_else(|| {
+        let values = self.stored.namespace(namespace).ok_or_else(|| {
             let remark = format!("No config item, Namespace: {namespace}");
             Refusal::new(response_code::QUERY_NOT_FOUND, remark)
         })?;
@@ -74,7 +74,7 @@ impl NameServerService {
         ];
         let mut text: String = configured.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
         text.extend(FIXED_SETTINGS.split(' ').flat_map(|setting| [setting, "\n"]));
-        for (name, value) in self.kept.settings().named() {
+        for (name, value) in self.stored.settings().named() {
             text.push_str(&format!("{name}={value}\n"));
         }
         succeed_with_body(request, out, text.as_bytes())
@@ -82,7 +82,7 @@ impl NameServerService {
 
     pub(crate) fn update_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let text = std::str::from_utf8(request.body).map_err(Refusal::system_error)?;
-        self.kept.update_settings(text).map_err(|error| {
+        self.stored.update_settings(text).map_err(|error| {
             let is_forbidden = matches!(error, UpdateError::BlackList);
             let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::INVALID_PARAMETER };
             Refusal::new(code, error.to_string())
@@ -92,14 +92,14 @@ impl NameServerService {
 
     /// Responds once the change is on disk, without blocking an event loop.
     fn answer_when_kept(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
-        if !self.kept.has_file() {
+        if !self.stored.has_file() {
             return succeed_empty(request, out);
         }
-        let kept = Arc::clone(&self.kept);
+        let stored = Arc::clone(&self.stored);
         let persist = |then: Written| {
             // Requests are served on an event loop, so a runtime is available.
             spawn_blocking(move || {
-                then(kept.persist().map_err(|error| {
+                then(stored.persist().map_err(|error| {
                     Refusal::system_error(format_args!(
                         "kvConfig.json cannot be written ({error}): what was changed is lost when the name server ends"
                     ))

@@ -9,12 +9,12 @@
 mod admin;
 mod awaited;
 mod gate;
-mod kept;
 mod limits;
 mod outside;
 mod processor;
 mod register;
 mod route;
+mod stored_state;
 mod tunnels;
 
 use std::io;
@@ -33,9 +33,9 @@ use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Server, S
 use tokio::sync::watch;
 
 use gate::Gate;
-use kept::Kept;
 use outside::OutsideService;
 use processor::NameServerService;
+use stored_state::StoredState;
 use tunnels::OwnBroker;
 
 /// Settings of a name server (`common/namesrv/NamesrvConfig.java`).
@@ -129,7 +129,7 @@ pub enum NameServerError {
     Controller(#[from] ControllerError),
     /// Neither `kvConfig.json` nor its `.bak` can be read.
     #[error("cannot read {}", path.display())]
-    Kept {
+    StoredState {
         /// The file.
         path: PathBuf,
         /// Why not.
@@ -156,9 +156,9 @@ impl NameServer {
         clock: Arc<dyn Clock>,
     ) -> Result<NameServer, NameServerError> {
         let (address, interval, options) = (config.listen, config.scan_not_active_broker_interval, config.server);
-        let kept = Kept::load(&config).map_err(|source| {
+        let stored = StoredState::load(&config).map_err(|source| {
             let path = config.directory.clone().unwrap_or_default().join("kvConfig.json");
-            NameServerError::Kept { path, source }
+            NameServerError::StoredState { path, source }
         })?;
         let fs = Arc::clone(&config.fs);
         let mut warnings = Vec::new();
@@ -188,7 +188,7 @@ impl NameServer {
         if let Some(controller) = controller.as_ref().filter(|_| !config.has_replica) {
             controller.set_store(None);
         }
-        let service = NameServerService::new(config, kept, gate, controller, Arc::clone(&clock));
+        let service = NameServerService::new(config, stored, gate, controller, Arc::clone(&clock));
         let outside = bind_outside(&service, &admission, loops)?;
         let server =
             Server::bind_with(address, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))

@@ -25,9 +25,9 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::awaited::tell;
 use crate::gate::Gate;
-use crate::kept::{Kept, ORDER_TOPIC_CONFIG};
 use crate::outside::{self, Side};
 use crate::route::{BrokerAddrInfo, RouteTables};
+use crate::stored_state::{ORDER_TOPIC_CONFIG, StoredState};
 use crate::tunnels::OwnBroker;
 use crate::{Event, NameServerConfig, limits};
 
@@ -50,7 +50,7 @@ struct GetBrokerMemberGroupResponseBody {
 /// A name server's state and request handling.
 pub(crate) struct NameServerService {
     pub(crate) config: NameServerConfig,
-    pub(crate) kept: Arc<Kept>,
+    pub(crate) stored: Arc<StoredState>,
     pub(crate) gate: Gate,
     pub(crate) controller: Option<Controller>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -106,14 +106,14 @@ impl Service for NameServerService {
 impl NameServerService {
     pub(crate) fn new(
         config: NameServerConfig,
-        kept: Kept,
+        stored: StoredState,
         gate: Gate,
         controller: Option<Controller>,
         clock: Arc<dyn Clock>,
     ) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
             config,
-            kept: Arc::new(kept),
+            stored: Arc::new(stored),
             gate,
             controller,
             clock,
@@ -192,12 +192,12 @@ impl NameServerService {
                 succeed_with_json(request, out, &info)
             }
             request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
-                enabled(self.kept.settings().enable_all_topic_list)?;
+                enabled(self.stored.settings().enable_all_topic_list)?;
                 let topics = self.tables.read().all_topics();
                 succeed_with_topics(request, out, topics)
             }
             request_code::GET_TOPICS_BY_CLUSTER => {
-                enabled(self.kept.settings().enable_topic_list)?;
+                enabled(self.stored.settings().enable_topic_list)?;
                 let header: GetTopicsByClusterRequestHeader<'_> = header(request)?;
                 let topics = self.tables.read().topics_of_cluster(&header.cluster);
                 succeed_with_topics(request, out, topics)
@@ -255,8 +255,8 @@ impl NameServerService {
         if side == Side::Outside {
             self.tables.read().translate_route(&mut route)?;
         }
-        if self.kept.settings().order_message_enable {
-            route.order_topic_conf = self.kept.get(ORDER_TOPIC_CONFIG, &header.topic);
+        if self.stored.settings().order_message_enable {
+            route.order_topic_conf = self.stored.get(ORDER_TOPIC_CONFIG, &header.topic);
         }
         let strict = request.version >= VERSION_STRICT_JSON || header.accept_standard_json_only == Some(true);
         let body = if strict { json::to_vec_strict(&route) } else { json::to_vec(&route) };
@@ -299,7 +299,7 @@ impl NameServerService {
     /// Topics by whether they and their subscriptions belong to a unit (`RouteInfoManager#getUnitTopics` and the
     /// methods after it).
     fn unit_topics(&self, request: &Command<'_>, out: &mut Vec<u8>, is_meant: fn(bool, bool) -> bool) -> Handled {
-        enabled(self.kept.settings().enable_topic_list)?;
+        enabled(self.stored.settings().enable_topic_list)?;
         succeed_with_json(request, out, &self.tables.read().unit_topics(is_meant))
     }
 

@@ -12,9 +12,9 @@ use rocketmq_remoting::reply::{Handled, Refusal, header, json_body, respond, suc
 use rocketmq_remoting::task::{spawn, spawn_blocking};
 
 use crate::awaited::tell;
-use crate::kept::ORDER_TOPIC_CONFIG;
 use crate::processor::NameServerService;
 use crate::route::{BrokerAddrInfo, Registration};
+use crate::stored_state::ORDER_TOPIC_CONFIG;
 use crate::{Event, limits};
 
 /// Brokers from this version on register with a [`RegisterBrokerBody`] (V3_0_11).
@@ -129,8 +129,8 @@ impl NameServerService {
             ha_server_addr: master.ha_server_addr.map(Into::into),
             master_addr: master.master_addr.map(Into::into),
         };
-        let returns_order = self.kept.settings().return_order_topic_config_to_broker;
-        let ordered = returns_order.then(|| self.kept.namespace(ORDER_TOPIC_CONFIG)).flatten();
+        let returns_order = self.stored.settings().return_order_topic_config_to_broker;
+        let ordered = returns_order.then(|| self.stored.namespace(ORDER_TOPIC_CONFIG)).flatten();
         succeed(request, out, |frame| {
             frame.header(&answer);
             if let Some(ordered) = ordered {

@@ -12,9 +12,9 @@ use rocketmq_env::Clock;
 use rocketmq_log::{Appender, LogError, LogReader, with_causes};
 
 use crate::StoreError;
+use crate::append_cache::AppendCaches;
 use crate::batch::PutBatch;
 use crate::dispatch::{Claim, Dispatcher};
-use crate::handover::Handovers;
 use crate::health::{End, Health};
 use crate::message::{Arrival, PutTicket};
 use crate::record::{BLANK_BYTES, blank};
@@ -27,7 +27,7 @@ pub(crate) const MAPPED_READ_BYTES: u64 = 16 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct CommitLog {
     pub(crate) log: LogReader,
-    pub(crate) handovers: Arc<Handovers>,
+    pub(crate) append_caches: Arc<AppendCaches>,
     health: Arc<Health>,
     clock: Arc<dyn Clock>,
     append: Mutex<AppendState>,
@@ -54,7 +54,14 @@ impl CommitLog {
         let reader = log.reader().clone();
         let append = AppendState { log, offsets, rolls: Vec::new() };
         let last_store_timestamp = AtomicI64::new(last_store_timestamp);
-        Self { log: reader, handovers: Arc::default(), health, clock, append: Mutex::new(append), last_store_timestamp }
+        Self {
+            log: reader,
+            append_caches: Arc::default(),
+            health,
+            clock,
+            append: Mutex::new(append),
+            last_store_timestamp,
+        }
     }
 
     /// Store timestamp of a record below the log's end; no record published later has an earlier one.
@@ -123,7 +130,7 @@ impl CommitLog {
         debug_assert_eq!(self.log.end(), end, "records are written where they were placed");
         // Keys, checksums and queue entries are handed over under the lock. Otherwise the next append could hand over
         // its own first, and a queue would get the entry for offset 8 before that for offset 7.
-        self.handovers.add(start..end, batch);
+        self.append_caches.add(start..end, batch);
         let claim = dispatcher.enqueue(batch.arrivals(), batch.len());
         Ok((PutTicket { end: end as i64, store_timestamp }, claim))
     }
@@ -177,7 +184,7 @@ impl CommitLog {
     /// See [`Appender::cut`].
     pub(crate) fn cut(&self, end: u64) -> Result<(), LogError> {
         let mut state = self.append.lock();
-        self.handovers.clear();
+        self.append_caches.clear();
         state.log.cut(end)
     }
 

@@ -20,6 +20,7 @@
 
 #![forbid(unsafe_code)]
 
+mod append_cache;
 mod archive;
 mod background;
 mod batch;
@@ -38,7 +39,6 @@ mod doubts;
 mod epochs;
 mod error;
 mod get;
-mod handover;
 mod health;
 mod history;
 mod housekeeping;

@@ -15,7 +15,7 @@ import { holdsFailedMessages } from '../../message/topics.js'
 import { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { copyOf } from './copy.js'
 import type { RestoreLock } from './lock.js'
-import { Placement } from './placement.js'
+import { TargetQueues } from './target-queues.js'
 import type { QueueRange, TargetTopic } from './target.js'
 
 const PRODUCER_GROUP = 'rocketmq-native-restore'
@@ -58,7 +58,7 @@ export interface WriterOptions {
 export class TopicWriter implements AsyncDisposable {
   readonly #sender: Sender
   readonly #bulk = new Bulk()
-  readonly #placement: Placement
+  readonly #targetQueues: TargetQueues
   readonly #ends: ReadonlyMap<string, number>
   /** How many sends a queue may have in flight. */
   #depth = MAX_CHUNK_MESSAGES
@@ -83,7 +83,7 @@ export class TopicWriter implements AsyncDisposable {
       sendMsgMaxTimeoutPerRequest: ATTEMPT_MS
     }
     this.#sender = new Sender(instance, settings, new PublishTable(instance, settings), new BackPressure())
-    this.#placement = new Placement(new TopicPublishInfo(target.topic, target.route), configs)
+    this.#targetQueues = new TargetQueues(new TopicPublishInfo(target.topic, target.route), configs)
     this.#ends = new Map(ranges.map(({ queue, max }) => [queue.key, max.toNumber()]))
     lock.onLapse = lapse => this.#bulk.fail(asRocketMQError(lapse), 0)
     instance.registerProducer(PRODUCER_GROUP, this.#sender.table)
@@ -110,7 +110,7 @@ export class TopicWriter implements AsyncDisposable {
   add(message: MessageExt): void {
     const { topic } = this.options.target
     const content = copyOf(message, topic)
-    const queue = this.#placement.queueOf(message, content)
+    const queue = this.#targetQueues.queueOf(message, content)
     const outgoing = { content, reconsumeTimes: holdsFailedMessages(topic) ? message.reconsumeTimes : 0 }
     const waiting = this.#chunk.get(queue)
     if (waiting === undefined) this.#chunk.set(queue, [outgoing])

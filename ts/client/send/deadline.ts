@@ -1,5 +1,5 @@
 import { timers } from '../../timers.js'
-import type { Pulse } from './pulse.js'
+import type { RetryTimer } from './retry-timer.js'
 
 /** Longer timeouts are rounded up to {@link STEP_MS}, so that sends which have waited can still share a batch. */
 const EXACT_BELOW_MS = 1_000
@@ -7,24 +7,24 @@ const STEP_MS = 10
 
 /** The time that a send has. It gets back, once, the time in which only a blocked event loop has kept it from leaving. */
 export class Deadline {
-  readonly #pulse: Pulse
+  readonly #retryTimer: RetryTimer
   #startMs: number
   /** By how much {@link renew} has moved the start. */
   #renewedMs = 0
-  /** {@link Pulse.blockedMs} at its start, until it has got that time back. */
+  /** {@link RetryTimer.blockedMs} at its start, until it has got that time back. */
   #blockedMs: number | undefined
   #isUntouched: boolean
   #timer: NodeJS.Timeout | undefined
 
   /** @param spentMs the time that has passed already */
   constructor(
-    pulse: Pulse,
+    retryTimer: RetryTimer,
     readonly timeoutMs: number,
     spentMs: number
   ) {
-    this.#pulse = pulse
+    this.#retryTimer = retryTimer
     this.#startMs = timers.now() - spentMs
-    this.#blockedMs = pulse.blockedMs
+    this.#blockedMs = retryTimer.blockedMs
     this.#isUntouched = spentMs === 0
   }
 
@@ -70,7 +70,7 @@ export class Deadline {
       onOver()
     }
     this.#isUntouched = false
-    this.#pulse.join()
+    this.#retryTimer.join()
     this.#timer = timers.setTimeout(check, Math.max(0, endMs - this.spentMs))
   }
 
@@ -86,7 +86,7 @@ export class Deadline {
     if (this.#timer === undefined) return
     timers.clearTimeout(this.#timer)
     this.#timer = undefined
-    this.#pulse.leave()
+    this.#retryTimer.leave()
   }
 
   /** The time is no longer given back, because the send waits for something else. */
@@ -95,7 +95,7 @@ export class Deadline {
   }
 
   #giveBackBlockedTime(): void {
-    if (this.#blockedMs !== undefined) this.#startMs += this.#pulse.blockedMs - this.#blockedMs
+    if (this.#blockedMs !== undefined) this.#startMs += this.#retryTimer.blockedMs - this.#blockedMs
     this.countAllTime()
   }
 }

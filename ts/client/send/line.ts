@@ -2,7 +2,7 @@ import { type RocketMQError, hasCause } from '../../errors.js'
 import { Heap } from '../../heap.js'
 import { waitsForBroker } from './failover.js'
 import { Flight, sharesKey } from './flight.js'
-import type { Pulse } from './pulse.js'
+import type { RetryTimer } from './retry-timer.js'
 import { Sequence } from './sequence.js'
 
 /** A send with state of its own, as its line sees it. */
@@ -35,7 +35,7 @@ export interface LineSend {
 
 /**
  * - `flowing`: sends leave as soon as they and all earlier ones are ready.
- * - `paused`: the broker is unavailable, and nothing leaves until the next beat of the pulse.
+ * - `paused`: the broker is unavailable, and nothing leaves until the retry timer fires.
  * - `probing`: an attempt has failed. Once none is in flight, the first send leaves alone.
  * - `resuming`: a send was stored again. Once none is in flight, all leave.
  */
@@ -52,7 +52,7 @@ export class Line {
   /** Why the line does not flow. */
   cause: RocketMQError | undefined = undefined
   readonly sequence = new Sequence()
-  readonly #pulse: Pulse
+  readonly #retryTimer: RetryTimer
   #state: State = 'flowing'
   /** Those that end while they wait stay in here until they are first. */
   readonly #waiting = new Heap<LineSend>((a, b) => a.serial < b.serial)
@@ -64,8 +64,8 @@ export class Line {
   #mayHaveSingles = false
   #isAdvancing = false
 
-  constructor(pulse: Pulse) {
-    this.#pulse = pulse
+  constructor(retryTimer: RetryTimer) {
+    this.#retryTimer = retryTimer
   }
 
   get isIdle(): boolean {
@@ -120,7 +120,7 @@ export class Line {
     if (wasFlowing || !hasCause(error, 'outOfSequence')) this.cause = error
     if (waitsForBroker(error)) {
       this.#state = 'paused'
-      this.#pulse.atNextBeat(this.#probe)
+      this.#retryTimer.whenFired(this.#probe)
     } else if (this.#state !== 'paused') {
       this.#state = 'probing'
     }

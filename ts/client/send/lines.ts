@@ -1,17 +1,17 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import { Line } from './line.js'
-import type { Pulse } from './pulse.js'
+import type { RetryTimer } from './retry-timer.js'
 
 /** The lines of a producer. */
 export class Lines {
-  readonly #pulse: Pulse
+  readonly #retryTimer: RetryTimer
   readonly #ofQueues = new Map<string, Line>()
   /** By topic, for the sends that wait for its route, and for those that have found none of its brokers available. */
   readonly #forRoutes = new Map<string, Line>()
   readonly #forBrokers = new Map<string, Line>()
 
-  constructor(pulse: Pulse) {
-    this.#pulse = pulse
+  constructor(retryTimer: RetryTimer) {
+    this.#retryTimer = retryTimer
   }
 
   of(mq: MessageQueue): Line {
@@ -43,7 +43,7 @@ export class Lines {
 
   #lineIn(lines: Map<string, Line>, key: string): Line {
     let line = lines.get(key)
-    if (line === undefined) lines.set(key, (line = new Line(this.#pulse)))
+    if (line === undefined) lines.set(key, (line = new Line(this.#retryTimer)))
     return line
   }
 }

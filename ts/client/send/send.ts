@@ -41,7 +41,7 @@ import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { findMissing } from './lookups.js'
 import { Patience } from './patience.js'
-import { Placement } from './placement.js'
+import { Destination } from './destination.js'
 import type { QuotaWaits } from './quota-waits.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
@@ -87,7 +87,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   readonly #admission: Admission
   /** Undefined for a single send, whose timeout is a deadline. */
   readonly #patience: Patience | undefined
-  readonly #place: Placement
+  readonly #place: Destination
   #content: SendContent
   /** What back-pressure counts for it, once it is admitted. */
   #charge: Charge | undefined
@@ -123,7 +123,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     plan: SendPlan,
     readonly mode: SendMode,
     waiter: Waiter,
-    place: Placement,
+    place: Destination,
     spentMs = 0
   ) {
     this.#sender = sender
@@ -132,7 +132,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#waiter = waiter
     this.#place = place
     this.#chargedBytes = content.bodyBytes
-    this.#deadline = new Deadline(sender.pulse, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
+    this.#deadline = new Deadline(sender.retryTimer, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
     this.#admission = new Admission(content.topic, mode, plan.bulk, this.#deadline, () => this.#continue())
     if (plan.bulk !== undefined || mode === 'oneway') this.#patience = new Patience(this.#deadline)
   }
@@ -149,7 +149,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   ): Send {
     const { mq, binding, serial } = slot
     const mode = typeof waiter === 'function' ? 'promise' : 'callback'
-    const send = new Send(sender, content, plan, mode, waiter, Placement.at(sender, mq, binding), spentMs)
+    const send = new Send(sender, content, plan, mode, waiter, Destination.at(sender, mq, binding), spentMs)
     send.serial = serial || sender.nextSerial()
     send.#charge = slot.charge
     send.#stage = 'inFlight'

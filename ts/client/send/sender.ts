@@ -10,9 +10,9 @@ import { keyOf, toKeep } from './content.js'
 import { DroppedOneways } from './dropped-oneways.js'
 import { Lines } from './lines.js'
 import { Outlet } from './outlet.js'
-import { Placement } from './placement.js'
+import { Destination } from './destination.js'
 import type { PublishTable } from './publish-table.js'
-import { Pulse } from './pulse.js'
+import { RetryTimer } from './retry-timer.js'
 import type { SendResult } from './result.js'
 import { type SendMode, attemptTimeoutMs } from './retries.js'
 import { Send } from './send.js'
@@ -27,8 +27,8 @@ const MAX_SMALL_BODY_BYTES = 64 * 1024
  * its diagram. A send goes straight into the batch for its broker. One that has to wait becomes a {@link Send} first.
  */
 export class Sender {
-  readonly pulse = new Pulse()
-  readonly lines = new Lines(this.pulse)
+  readonly retryTimer = new RetryTimer()
+  readonly lines = new Lines(this.retryTimer)
   readonly compressor: Compressor
   /** The brokers that have got one-way sends. */
   readonly onewayAddresses = new Set<string>()
@@ -65,7 +65,7 @@ export class Sender {
     callback?: ResultListener<SendResult>
   ): Promise<SendResult | undefined> | undefined {
     checkNotAborted(content, plan)
-    const place = new Placement(this)
+    const place = new Destination(this)
     const address = this.#findFreeWay(content, plan, mode, place)
     const promise = callback === undefined ? newPromise() : undefined
     const waiter = callback ?? takeResolve()
@@ -144,7 +144,7 @@ export class Sender {
   /**
    * The master that a new send can go to now; undefined if it has to wait. Either way, `place` may have got its queue.
    */
-  #findFreeWay(content: SendContent, plan: SendPlan, mode: SendMode, place: Placement): string | undefined {
+  #findFreeWay(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): string | undefined {
     if (plan.keepsPriority !== undefined || this.backPressure.isFullFor(mode)) return undefined
     if (needsOwnRequest(this, content, plan.unusualFields) || this.compressesFirst(content, plan, mode))
       return undefined
@@ -172,7 +172,7 @@ export class Sender {
     return labels === undefined || features.of(address) !== undefined
   }
 
-  #observed(content: SendContent, plan: SendPlan, { mq }: Placement, address: string): SendContent {
+  #observed(content: SendContent, plan: SendPlan, { mq }: Destination, address: string): SendContent {
     if (plan.observer === undefined && plan.choose === undefined) return content
     const observed = plan.observer?.attempt(mq!, this.instance.sendAddress(address), content) ?? content
     // A hook or the selector may have aborted it.
@@ -185,7 +185,7 @@ export class Sender {
     plan: SendPlan,
     mode: SendMode,
     waiter: Waiter,
-    place: Placement,
+    place: Destination,
     address: string,
     serial: number
   ): void {

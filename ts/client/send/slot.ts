@@ -1,7 +1,7 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
-import type { Binding } from './placement.js'
+import type { Binding } from './destination.js'
 import type { Send } from './send.js'
 import type { Followers, SendContent } from './types.js'
 import type { Waiter } from './waiter.js'

@@ -12,7 +12,7 @@ use super::permission::{
     deleted_groups, deleted_topics, group_config, group_configs, lite_subscriptions, locked_queues, named_topics,
     request_mode, scheduled_topic, subscriptions, topic_configs, unnamed_parent,
 };
-use super::placement::{
+use super::serving_thread::{
     BACKLOGS, CHANGES, COPIES, Place, QUERIES, USERS, by_archive, by_position, by_size, by_topic, cluster_change,
     lag_query, recall, replica_part, reset, topic_query, user_list,
 };

@@ -15,12 +15,12 @@ use tokio::sync::oneshot;
 
 use super::blocking::{self, would_block};
 use super::context::Call;
+use super::destination;
 use super::forward::{self, Served};
 use super::framing::{MAX_REQUEST_BYTES, decode, read_message};
 use super::incoming::{Checked, check};
 use super::message_types::check_type;
 use super::outgoing::{transaction_id, with_broker};
-use super::placement;
 use super::proto::{
     Code, Message, MessageType, RecallMessageRequest, RecallMessageResponse, SendMessageRequest, SendMessageResponse,
     SendResultEntry, Status, name_of,
@@ -54,7 +54,7 @@ pub(super) async fn send(call: &Call, request: SendMessageRequest) -> Outcome<Se
     let has_one_topic = messages.iter().all(|message| name_of(&message.topic) == topic);
     ensure!(has_one_topic, MessageCorrupted, "the messages of one request must have the same topic");
     let targets = if call.is_forwarded { Default::default() } else { grpc.directory.targets(topic).await };
-    let brokers = placement::brokers(grpc, topic, &targets, messages)?;
+    let brokers = destination::brokers(grpc, topic, &targets, messages)?;
     let Served { broker, response } = forward::to_any(call, &brokers, &request).await?;
     let mut response: SendMessageResponse = match response {
         Some(response) => {
@@ -196,7 +196,7 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -
         Forbidden,
         "topic {topic} has no writable queue on this broker"
     );
-    let queue_id = placement::queue(&call.grpc, topic, checked.group, config.write_queue_nums);
+    let queue_id = destination::queue(&call.grpc, topic, checked.group, config.write_queue_nums);
     if checked.message_type == MessageType::Transaction {
         accept_checks(call, topic)?;
     }

@@ -30,9 +30,9 @@ use parking_lot::Mutex;
 use rocketmq_env::{Clock, Parker, Worker};
 use rocketmq_log::{LogError, LogReader, io_failed};
 
+use crate::append_cache::AppendCaches;
 use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::MAPPED_READ_BYTES;
-use crate::handover::Handovers;
 use crate::health::Health;
 use crate::history::History;
 use crate::keys::{Entry, IndexKey};
@@ -70,7 +70,7 @@ pub(crate) struct Index {
     clock: Arc<dyn Clock>,
     log: LogReader,
     history: Arc<History>,
-    handovers: Arc<Handovers>,
+    append_caches: Arc<AppendCaches>,
     checkpoint: Arc<StoreCheckpoint>,
     health: Arc<Health>,
     max_count: usize,
@@ -103,7 +103,7 @@ impl Index {
     pub(crate) fn start(
         clock: Arc<dyn Clock>,
         config: &StoreConfig,
-        (history, handovers): (Arc<History>, Arc<Handovers>),
+        (history, append_caches): (Arc<History>, Arc<AppendCaches>),
         checkpoint: Arc<StoreCheckpoint>,
         health: Arc<Health>,
         files: IndexFiles,
@@ -123,7 +123,7 @@ impl Index {
             clock,
             log: history.integrity.log.clone(),
             history,
-            handovers,
+            append_caches,
             checkpoint,
             health,
             max_count: config.max_msgs_num_batch,
@@ -305,7 +305,7 @@ impl Index {
         }
         let mut more = true;
         if state.pending.is_empty() {
-            more = state.scanner.advance(&self.history.integrity, &self.handovers.keys, &mut state.pending)?;
+            more = state.scanner.advance(&self.history.integrity, &self.append_caches.keys, &mut state.pending)?;
             state.drop_resumed();
         }
         while !state.pending.is_empty() {

@@ -3,7 +3,7 @@
 use rocketmq_codec::message::RecordParts;
 use rocketmq_log::{LogError, LogReader};
 
-use crate::handover::Handover;
+use crate::append_cache::AppendCache;
 use crate::integrity::Integrity;
 use crate::keys::{Entry, TopicHash, push_entries};
 use crate::walk::walk;
@@ -29,10 +29,10 @@ impl Scanner {
     pub(super) fn advance(
         &mut self,
         integrity: &Integrity,
-        handover: &Handover<Entry>,
+        append_cache: &AppendCache<Entry>,
         entries: &mut Vec<Entry>,
     ) -> Result<bool, LogError> {
-        if let Some(end) = handover.take(self.at, entries, |entry| entry.physical_offset as u64) {
+        if let Some(end) = append_cache.take(self.at, entries, |entry| entry.physical_offset as u64) {
             self.at = end;
             return Ok(end < integrity.log.end());
         }

@@ -26,11 +26,11 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::is_filler;
+use crate::append_cache::AppendCache;
 use crate::checkpoint::CheckpointValues;
 use crate::checksum::{Checksum, PlacedChecksum};
 use crate::config_file::{ConfigFile, is_damage};
 use crate::directory::io_at;
-use crate::handover::Handover;
 use crate::record::has_its_body;
 use crate::walk::walk;
 use crate::{StoreConfig, StoreError};
@@ -230,18 +230,23 @@ impl Checksums {
 
     /// Adds those of the new records. Called before each flush, so what the call before has added is on disk. A failure only leaves
     /// records without one until the next call.
-    pub(crate) fn extend(&self, log: &LogReader, handover: &Handover<PlacedChecksum>) {
+    pub(crate) fn extend(&self, log: &LogReader, append_cache: &AppendCache<PlacedChecksum>) {
         let writer = &mut *self.writer.lock();
         writer.flushed = writer.last;
         let outcome = (0..MAX_STEPS)
-            .try_for_each(|_| if writer.next < log.end() { self.step(writer, log, handover) } else { Ok(()) });
+            .try_for_each(|_| if writer.next < log.end() { self.step(writer, log, append_cache) } else { Ok(()) });
         if let (Err(error), false) = (&outcome, writer.has_failed) {
             tracing::warn!(event = "checksums_behind", "new messages get no checksums for now: {}", with_causes(error));
         }
         writer.has_failed = outcome.is_err();
     }
 
-    fn step(&self, writer: &mut Writer, log: &LogReader, handover: &Handover<PlacedChecksum>) -> Result<(), LogError> {
+    fn step(
+        &self,
+        writer: &mut Writer,
+        log: &LogReader,
+        append_cache: &AppendCache<PlacedChecksum>,
+    ) -> Result<(), LogError> {
         if writer.next < log.start() {
             // As in a new replica, whose log begins where its master's does.
             self.cut_to(writer, 0)?;
@@ -249,7 +254,7 @@ impl Checksums {
             self.start.store(slot_of(log.start()), Ordering::Release);
         }
         let mut found = std::mem::take(&mut writer.found);
-        let end = match handover.take(writer.next, &mut found, |placed| placed.position) {
+        let end = match append_cache.take(writer.next, &mut found, |placed| placed.position) {
             Some(end) => end,
             None => compute(log, writer.next, &mut found)?,
         };

@@ -235,7 +235,7 @@ impl MessageStore {
             }
         }
         let end = position + (bytes.len() - rest.len()) as u64;
-        self.commit_log.handovers.add_copied(position..end, &records, self.config.message_index_enable);
+        self.commit_log.append_caches.add_copied(position..end, &records, self.config.message_index_enable);
     }
 
     /// Lets each queue that has no message here continue at the given offset, as on a replica where its messages have expired. Takes

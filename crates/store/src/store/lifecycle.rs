@@ -169,7 +169,7 @@ impl MessageStore {
             before_flush: Box::new({
                 let (commit_log, history) = (Arc::clone(&commit_log), Arc::clone(&history));
                 move || {
-                    history.integrity.checksums.extend(&commit_log.log, &commit_log.handovers.checksums);
+                    history.integrity.checksums.extend(&commit_log.log, &commit_log.append_caches.checksums);
                     commit_log.last_store_timestamp()
                 }
             }),
@@ -185,7 +185,7 @@ impl MessageStore {
         let index = Index::start(
             Arc::clone(&clock),
             &config,
-            (Arc::clone(&history), Arc::clone(&commit_log.handovers)),
+            (Arc::clone(&history), Arc::clone(&commit_log.append_caches)),
             Arc::clone(&checkpoint),
             health,
             index,

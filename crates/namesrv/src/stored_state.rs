@@ -97,13 +97,13 @@ impl Settings {
 
 /// The persistent state, in memory and, if a directory is configured, in a file.
 #[derive(Debug)]
-pub(crate) struct Kept {
+pub(crate) struct StoredState {
     table: RwLock<Table>,
     /// Held over a write.
     file: Option<Mutex<ConfigFile>>,
 }
 
-impl Kept {
+impl StoredState {
     /// Loads `kvConfig.json` from the directory.
     pub(crate) fn load(config: &NameServerConfig) -> io::Result<Self> {
         let file = |directory: &Path| ConfigFile::new(Arc::clone(&config.fs), directory.join("kvConfig.json"));

@@ -9,7 +9,7 @@ import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
  * Chooses the queue of a restored message. The choice depends on nothing but the message and the target's queues, so a
  * repeated restore continues in the same order.
  */
-export class Placement {
+export class TargetQueues {
   /** By broker of the snapshot, the queues of the broker that takes its place. */
   readonly #queues = new Map<string, readonly MessageQueue[]>()
   readonly #hasSameQueues: boolean

@@ -20,12 +20,12 @@ const KEPT_ITEMS: usize = 1024;
 
 /// The keys and checksums of the newest records.
 #[derive(Debug, Default)]
-pub(crate) struct Handovers {
-    pub(crate) keys: Handover<Entry>,
-    pub(crate) checksums: Handover<PlacedChecksum>,
+pub(crate) struct AppendCaches {
+    pub(crate) keys: AppendCache<Entry>,
+    pub(crate) checksums: AppendCache<PlacedChecksum>,
 }
 
-impl Handovers {
+impl AppendCaches {
     /// Adds those of a batch that fills this range of the log. Calls must come in the order of the log.
     pub(crate) fn add(&self, range: Range<u64>, batch: &PutBatch) {
         self.keys.add(range.clone(), |keys| {
@@ -79,7 +79,7 @@ fn has_keys_of(record: &RecordParts<'_>, hashes: &[i32]) -> bool {
 
 /// The items of one range of the log, for one reader.
 #[derive(Debug)]
-pub(crate) struct Handover<T>(Mutex<Run<T>>);
+pub(crate) struct AppendCache<T>(Mutex<Run<T>>);
 
 #[derive(Debug)]
 struct Run<T> {
@@ -88,7 +88,7 @@ struct Run<T> {
     items: Vec<T>,
 }
 
-impl<T> Default for Handover<T> {
+impl<T> Default for AppendCache<T> {
     fn default() -> Self {
         Self(Mutex::default())
     }
@@ -100,7 +100,7 @@ impl<T> Default for Run<T> {
     }
 }
 
-impl<T> Handover<T> {
+impl<T> AppendCache<T> {
     fn add(&self, range: Range<u64>, append: impl FnOnce(&mut Vec<T>)) {
         let run = &mut *self.0.lock();
         if run.range.end != range.start || run.items.len() >= MAX_ITEMS {
@@ -137,37 +137,37 @@ mod tests {
     use super::*;
 
     /// Records of 10 bytes, whose items are their positions.
-    fn add(handover: &Handover<u64>, range: Range<u64>) {
-        handover.add(range.clone(), |items| items.extend(range.step_by(10)));
+    fn add(append_cache: &AppendCache<u64>, range: Range<u64>) {
+        append_cache.add(range.clone(), |items| items.extend(range.step_by(10)));
     }
 
-    fn take(handover: &Handover<u64>, from: u64) -> (Option<u64>, Vec<u64>) {
+    fn take(append_cache: &AppendCache<u64>, from: u64) -> (Option<u64>, Vec<u64>) {
         let mut items = vec![7];
-        (handover.take(from, &mut items, |position| *position), items)
+        (append_cache.take(from, &mut items, |position| *position), items)
     }
 
     #[test]
     fn a_reader_gets_each_item_once_and_none_that_it_has_read_from_the_log() {
-        let handover = Handover::default();
-        add(&handover, 0..20);
-        add(&handover, 20..40);
-        assert_eq!(take(&handover, 10), (Some(40), vec![10, 20, 30]));
-        assert_eq!(take(&handover, 40), (None, vec![]));
-        add(&handover, 40..60);
-        assert_eq!(take(&handover, 60), (None, vec![]));
+        let append_cache = AppendCache::default();
+        add(&append_cache, 0..20);
+        add(&append_cache, 20..40);
+        assert_eq!(take(&append_cache, 10), (Some(40), vec![10, 20, 30]));
+        assert_eq!(take(&append_cache, 40), (None, vec![]));
+        add(&append_cache, 40..60);
+        assert_eq!(take(&append_cache, 60), (None, vec![]));
     }
 
     #[test]
     fn a_reader_is_sent_to_the_log_for_a_gap_and_for_what_did_not_fit() {
-        let handover = Handover::default();
-        add(&handover, 0..20);
-        add(&handover, 50..60);
-        assert_eq!(take(&handover, 0), (None, vec![]));
-        assert_eq!(take(&handover, 50), (Some(60), vec![50]));
+        let append_cache = AppendCache::default();
+        add(&append_cache, 0..20);
+        add(&append_cache, 50..60);
+        assert_eq!(take(&append_cache, 0), (None, vec![]));
+        assert_eq!(take(&append_cache, 50), (Some(60), vec![50]));
         let full = 60 + 10 * MAX_ITEMS as u64;
-        add(&handover, 60..full);
-        add(&handover, full..full + 10);
-        assert_eq!(take(&handover, 60), (None, vec![]));
-        assert_eq!(take(&handover, full), (Some(full + 10), vec![full]));
+        add(&append_cache, 60..full);
+        add(&append_cache, full..full + 10);
+        assert_eq!(take(&append_cache, 60), (None, vec![]));
+        assert_eq!(take(&append_cache, full), (Some(full + 10), vec![full]));
     }
 }

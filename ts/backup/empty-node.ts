@@ -9,7 +9,7 @@ const LINE = 'rocketmq-native: this node has no data\n'
 const ANSWER_MS = 1_000
 
 /** The announcement of this node. Disposing frees the port for the server. */
-export class Vacancy implements AsyncDisposable {
+export class EmptyNodeListener implements AsyncDisposable {
   readonly #server: Server = createServer(socket => {
     // Clients of the cluster may connect too, and hang up in any way.
     socket.on('error', () => socket.destroy())
@@ -31,7 +31,7 @@ export class Vacancy implements AsyncDisposable {
 }
 
 /** Whether the node at `host:port` says that it has no data. Any failure means that it has not. */
-export function isVacant(address: string): Promise<boolean> {
+export function isEmptyNode(address: string): Promise<boolean> {
   return new Promise(resolve => {
     let received = ''
     const socket = connect({ ...endpointOf(address), signal: AbortSignal.timeout(ANSWER_MS) })

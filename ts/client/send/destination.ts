@@ -12,7 +12,7 @@ import type { SendContent, SendPlan } from './types.js'
 export type Binding = 'queue' | 'broker' | 'none'
 
 /** The queue of a send, and where it may go after a failure. */
-export class Placement {
+export class Destination {
   /** The queue of its current attempt; undefined until the first is chosen. */
   mq: MessageQueue | undefined = undefined
   binding: Binding = 'queue'
@@ -25,8 +25,8 @@ export class Placement {
   }
 
   /** That of a send which has left already. */
-  static at(sender: Sender, mq: MessageQueue, binding: Binding): Placement {
-    const place = new Placement(sender)
+  static at(sender: Sender, mq: MessageQueue, binding: Binding): Destination {
+    const place = new Destination(sender)
     place.mq = mq
     place.binding = binding
     place.#info = sender.table.last(mq.topic)
