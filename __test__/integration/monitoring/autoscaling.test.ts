@@ -121,7 +121,7 @@ describe('a group that declares its topics', { concurrency: true }, () => {
       const ofSlave = scraped.map(line => line.replace(/^(rocketmq_broker_id.*) 0$/, '$1 1'))
       const input_series = [...seriesOf(scraped, 'mq-0'), ...('brokerRole' in config ? seriesOf(ofSlave, 'mq-1') : [])]
       const expr = /^ +query: >-\n((?: {10}.*\n)+)/m.exec(
-        readFileSync(join(repositoryRoot(), 'docs/operate/kubernetes.md'), 'utf8')
+        readFileSync(join(repositoryRoot(), 'docs/operate/autoscaling.md'), 'utf8')
       )![1]
       using directory = new TemporaryDirectory()
       const file = join(directory.path, 'query.yaml')

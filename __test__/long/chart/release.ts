@@ -17,7 +17,9 @@ import type { PodRunner, Run } from './pod-runner.js'
 export const CHART = join(repositoryRoot(), 'examples/deployment/chart')
 export const PASSWORDS = { admin: 'of the administrator', nodes: 'of the "nodes" $(POD_NAME)', shop: 'of the shop' }
 
-const manual = readFileSync(join(repositoryRoot(), 'docs/operate/kubernetes.md'), 'utf8')
+const manual = ['kubernetes.md', 'kubernetes-backups.md']
+  .map(page => readFileSync(join(repositoryRoot(), 'docs/operate', page), 'utf8'))
+  .join('')
 const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
 /** The manual's further values for backups on S3. */
 export const ON_S3: { backup: object } = parse(/^```yaml\n(# backup\.yaml\n.*?)^```/ms.exec(manual)![1]!)

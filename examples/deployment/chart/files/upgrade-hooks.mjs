@@ -16,7 +16,7 @@ const CONFLICT = 409
 const MANAGER = 'rocketmq-native-upgrade'
 const STATEFUL_SET = `/apis/apps/v1/namespaces/${NAMESPACE}/statefulsets/${NAME}`
 const CORE = `/api/v1/namespaces/${NAMESPACE}`
-const NODES_MANUAL = 'see "Changing the number of nodes" in docs/operate/kubernetes.md'
+const NODES_MANUAL = 'see "Changing the number of nodes" in docs/operate/kubernetes-upgrades.md'
 
 /** Resolves with the object, or with undefined if there is none. */
 async function request(method, path, body) {

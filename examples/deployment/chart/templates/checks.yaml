@@ -72,7 +72,7 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $had := dig "spec" "selector" "matchLabels" "rocketmq-native/nodes" $replicas . | int }}
 {{- if ne $had $replicas }}
-{{- fail (printf "replicas cannot change from %d to %d in an upgrade: see \"Changing the number of nodes\" in docs/operate/kubernetes.md" $had $replicas) }}
+{{- fail (printf "replicas cannot change from %d to %d in an upgrade: see \"Changing the number of nodes\" in docs/operate/kubernetes-upgrades.md" $had $replicas) }}
 {{- end }}
 {{- $hadGroups := dig "metadata" "annotations" "rocketmq-native/replica-groups" $groups . | int }}
 {{- if gt $hadGroups $groups }}
@@ -80,5 +80,5 @@
 {{- end }}
 {{- end }}
 {{- if and (eq $replicas 1) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" $name)) }}
-{{- fail (printf "the volume data-%s-1 is left of three nodes: set replicas: 3, or see \"Changing the number of nodes\" in docs/operate/kubernetes.md" $name) }}
+{{- fail (printf "the volume data-%s-1 is left of three nodes: set replicas: 3, or see \"Changing the number of nodes\" in docs/operate/kubernetes-upgrades.md" $name) }}
 {{- end }}
