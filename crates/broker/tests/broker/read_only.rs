@@ -63,3 +63,37 @@ fn going_read_only_and_back_under_load_delivers_each_acknowledged_message_once()
     acknowledged.sort();
     assert!(delivered == acknowledged, "{} delivered, {} acknowledged", delivered.len(), acknowledged.len());
 }
+
+/// The three take the locks of the role and of the lite topics, so a wrong order hangs the broker.
+#[test]
+fn topics_are_deleted_while_lite_topics_get_messages_and_the_role_changes() {
+    let server = TestBroker::start();
+    let (is_over, stored, deleted) = (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
+    let send = || {
+        let mut peer = server.connect();
+        while !is_over.load(SeqCst) {
+            let code = peer.send("Parent", 0, b"text", "__LITE_TOPIC\u{1}a\u{2}").code;
+            stored.fetch_add(usize::from(code == response_code::SUCCESS), SeqCst);
+        }
+    };
+    let delete = || {
+        let mut peer = server.connect();
+        while !is_over.load(SeqCst) {
+            if peer.send("Doomed", 0, b"text", "").code == response_code::SUCCESS {
+                let code = peer.call(request_code::DELETE_TOPIC_IN_BROKER, &[("topic", "Doomed")], &[]).code;
+                deleted.fetch_add(usize::from(code == response_code::SUCCESS), SeqCst);
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(send);
+        scope.spawn(delete);
+        while deleted.load(SeqCst) < 50 {
+            let before = stored.load(SeqCst);
+            until("a lite topic gets messages", || stored.load(SeqCst) > before);
+            server.broker.set_writable(false).unwrap();
+            server.broker.set_writable(true).unwrap();
+        }
+        is_over.store(true, SeqCst);
+    });
+}

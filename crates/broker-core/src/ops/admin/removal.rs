@@ -134,7 +134,12 @@ pub(super) fn delete_when_confirmed(
     let (weak, fenced, role) = (Arc::downgrade(core), doomed.topics.clone(), removal.clone());
     let delete = move |core: &Core| {
         prepare(core)?;
-        core.writer.in_same_role(&role, || delete_queues(core, &doomed))?
+        let deleted = core.writer.in_same_role(&role, || delete_queues(core, &doomed))?;
+        // Not under the role's lock, which an append takes while it holds the lite topics or the timers. With a change
+        // of the role waiting for that lock, all three would hang. The topics cannot be created again yet.
+        core.writer.lite.forget_deleted();
+        doomed.topics.iter().for_each(|topic| sizes::refresh(core, topic));
+        deleted
     };
     let confirmed = move |outcome: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
@@ -160,8 +165,6 @@ fn delete_queues(core: &Core, Doomed { topics, spared_from }: &Doomed) -> Attemp
         }
     }
     core.store.delete_topics(&deleted)?;
-    core.writer.lite.forget_deleted();
-    topics.iter().for_each(|topic| sizes::refresh(core, topic));
     for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| deleted.contains(&&**topic)) {
         core.meta.journal.note(|| Key::Deletion { topic, position });
     }
