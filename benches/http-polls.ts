@@ -1,4 +1,7 @@
-/** Prints the peak memory of `rocketmq-native gateway` while 5,000 polls wait. Run `node build/benches/http-polls.js` on Linux. */
+/**
+ * Prints the peak memory of `rocketmq-native gateway` while 5,000 polls wait. Run `node build/benches/http-polls.js`
+ * on Linux.
+ */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { request } from 'node:http'

@@ -70,7 +70,10 @@ export function quotaOf(remark: string): string | undefined {
   return /^\[QUOTA (\w+)\]/.exec(remark)?.[1]
 }
 
-/** Whether a slave has lost its master while it passed the request on, so that the master may have served it. */
+/**
+ * Whether a slave has lost its master while it passed the request on, so that the master may have served it. Released
+ * brokers tell this only in the remark.
+ */
 export function isLostForward(remark: string): boolean {
   return remark.includes('could not forward the request to')
 }
@@ -101,7 +104,10 @@ export function denialOf(remark: string): Denial | undefined {
   return /no default permission|no permission/i.test(remark) ? { cause: 'noPermission' } : undefined
 }
 
-/** Whether a response with code NO_PERMISSION (16) is about who sent the request, not about what it asks for. */
+/**
+ * Whether a response with code NO_PERMISSION (16) is about who sent the request, not about what it asks for. Apache's
+ * broker and released ones tell this only in the remark.
+ */
 export function isUnauthenticated(remark: string): boolean {
   // A denial of access quotes a name, which may have any word in it.
   if (remark.includes('has no permission to access')) return false

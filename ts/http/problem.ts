@@ -1,4 +1,4 @@
-/** The gateway's errors, as RFC 9457 has them. Their texts are its own, because those of the client name inner addresses. */
+/** The gateway's errors, by RFC 9457. Their texts are its own, because those of the client name inner addresses. */
 import { denialOf, isUnauthenticated } from '../causes.js'
 import {
   BrokerError,

@@ -1,8 +1,8 @@
 import { javaStringHash } from '../message/java-hash.js'
 
 /**
- * The broker that a deduplication id belongs to: the one with the highest affinity, as on the gRPC port (`grpc/destination.rs`). A new
- * broker so takes only its share of the ids.
+ * The broker that a deduplication id belongs to: the one with the highest affinity, as on the gRPC port
+ * (`grpc/destination.rs`). A new broker so takes only its share of the ids.
  */
 export function brokerOfId(brokerNames: readonly string[], id: string): string {
   const hash = javaStringHash(id)

@@ -1,7 +1,10 @@
 import { javaStringHash } from '../message/java-hash.js'
 import type { MessageQueue } from '../message/message-queue.js'
 
-/** The queue of a lite topic: the one that Apache's proxy and the gRPC port (`grpc/destination.rs`) select for the same name. */
+/**
+ * The queue of a lite topic: the one that Apache's proxy and the gRPC port (`grpc/destination.rs`) select for the same
+ * name.
+ */
 export function queueOfLiteTopic(queues: readonly MessageQueue[], name: string): MessageQueue {
   return queues[consistentHash(javaStringHash(name), queues.length)]!
 }

@@ -135,6 +135,7 @@ describe('a request of NestJS', () => {
     await using scene = await nestScene([[get(), () => concat(of(1), NEVER).pipe(timeout(500))]])
     const request = t.mock.method(scene.client.unwrap(), 'request')
     assert.equal(await firstValueFrom(scene.client.send('order.get', 1)), 1)
+    // The mock takes its type from the last overload of `request()`, which has a callback and no result.
     await assert.rejects(request.mock.calls[0]!.result as unknown as Promise<unknown>, { name: 'AbortedError' })
   })
 

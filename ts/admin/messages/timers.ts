@@ -9,7 +9,9 @@ import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
 import { ResponseBody } from '../requests/response-body.js'
 
-/** Apache's broker has timer messages only in send order, delivered ones among them. This many of the newest are read. */
+/**
+ * Apache's broker has timer messages only in send order, delivered ones among them. This many of the newest are read.
+ */
 const SCANNED_MESSAGES = 500
 /** The broker's limit for one list. */
 const MAX_TIMERS = 1_000

@@ -42,7 +42,7 @@ struct Listing<'a> {
 }
 
 impl Timers {
-    /// The first `count` messages by due time for the topics that are wanted, and whether an earlier one may be missing.
+    /// The first `count` messages by due time for the wanted topics, and whether an earlier one may be missing.
     /// Of a slot with more than `count`, it takes those that were sent first. Blocks.
     pub(crate) fn upcoming(
         timers: &Mutex<Self>,
