@@ -214,6 +214,12 @@ export class ClientInstance {
     return patient(this.config.mqClientApiTimeout, checkedSignal(signal))
   }
 
+  /** Asks the name servers for a route. While a master is being replaced, it waits a few seconds for the new one. */
+  fetchRouteWithMasters(topic: string, limits: WaitOptions): Promise<TopicRouteData | undefined> {
+    const lookUp = (): Promise<TopicRouteData | undefined> => this.nameServerApi.getTopicRoute(topic, limits)
+    return this.masters.withMasters(lookUp, found => found?.brokerDatas ?? [], limits)
+  }
+
   /**
    * Resolves the name servers and starts the scheduled tasks (`#start`). It runs once; later callers share the result.
    * After a failure the instance is unusable, and is removed from the registry.

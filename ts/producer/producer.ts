@@ -459,7 +459,8 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Fetches the writable queues of a topic from a name server.
+   * Fetches the writable queues of a topic from a name server. It waits up to 3 seconds for a master that is being
+   * replaced. The queues of a broker that has no master then are left out.
    *
    * @throws RouteError if there are none
    */

@@ -15,7 +15,7 @@ export async function fetchPublishQueues(
   signal: AbortSignal | undefined
 ): Promise<MessageQueue[]> {
   checkTopic(topic)
-  const route = await instance.nameServerApi.getTopicRoute(table.wireTopic(topic), instance.waitOptions(signal))
+  const route = await instance.fetchRouteWithMasters(table.wireTopic(topic), instance.waitOptions(signal))
   const queues = route === undefined ? [] : publishQueues(topic, route)
   if (queues.length === 0) {
     const reason = route === undefined ? 'the name servers have no route for it' : 'none of its queues is writable'
@@ -45,7 +45,7 @@ export async function createTopic(
   if (!Number.isInteger(queueNum) || queueNum < 1 || queueNum > 65_535) {
     throw new InvalidArgumentError(`queueNum must be a whole number from 1 to 65535, not ${quoted(queueNum)}`)
   }
-  const route = await instance.nameServerApi.getTopicRoute(key, instance.waitOptions(options.signal))
+  const route = await instance.fetchRouteWithMasters(key, instance.waitOptions(options.signal))
   const addresses = (route?.brokerDatas ?? []).flatMap(broker => broker.brokerAddrs.get(MASTER_ID) ?? [])
   if (addresses.length === 0) throw new RouteError(`no broker has the topic ${key}, the template for ${newTopic}`)
   const settings = {

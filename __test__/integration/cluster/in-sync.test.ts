@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
 
 const IN_SYNC = '200 in sync\n'
@@ -32,6 +33,8 @@ describe('/in-sync', () => {
     await using admin = new Admin({ namesrvAddr: network.nameServerAddress, onError: () => undefined })
     await admin.start()
     await until('all are in sync', () => areInSync(servers))
+    await untilMastersAreSpread(admin)
+    await until('all are in sync again', () => areInSync(servers))
 
     const { master } = await admin.replicas.get('broker-a')
     const index = servers.findIndex(({ brokerAddress }) => brokerAddress === master!.address)

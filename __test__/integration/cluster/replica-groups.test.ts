@@ -111,18 +111,26 @@ describe('a cluster of three replica groups', () => {
     await until('it is gone', async () => (await brokersWith(admin, 'Single')).length === 0)
   })
 
-  it('lets an admin client read while a master is handed over', async () => {
+  it('lets an admin client read, and a producer list all queues, while a master is handed over', async () => {
     await admin.topics.create('Moving')
     const queue = new MessageQueue('Moving', 'broker-c', 0)
+    await using producer = await startProducer(cluster, { onError })
+    const queues = await producer.fetchPublishMessageQueues('Moving')
     let isMoving = true
     const move = async (): Promise<void> => {
       for (const node of [0, 1, 2])
         await handOverWhenInSync(admin, 'broker-c', cluster.nodes[node]!.brokerAddresses[2]!)
     }
     const moved = move().finally(() => (isMoving = false))
-    // oxlint-disable-next-line no-unmodified-loop-condition -- the hand-overs end it
-    while (isMoving) assert.equal(Number(await admin.offsets.max(queue)), 0)
-    await moved
+    const repeat = async (check: () => Promise<void>): Promise<void> => {
+      // oxlint-disable-next-line no-unmodified-loop-condition -- the hand-overs end it
+      while (isMoving) await check()
+    }
+    await Promise.all([
+      moved,
+      repeat(async () => assert.equal(Number(await admin.offsets.max(queue)), 0)),
+      repeat(async () => assert.deepEqual(await producer.fetchPublishMessageQueues('Moving'), queues))
+    ])
   })
 
   it('moves a master back after a failure, but not after a hand-over', async () => {

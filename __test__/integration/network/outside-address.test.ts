@@ -15,6 +15,7 @@ import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { portOf, startPeerNodes } from '../../support/servers/peer-nodes.js'
 import { until } from '../../support/until.js'
 
@@ -84,6 +85,9 @@ describe('outside addresses', () => {
     await admin.start()
     for (const address of mapped)
       await until(`${address} is ready`, async () => (await admin.replicas.readiness(address)).ready)
+    await using inside = new Admin({ namesrvAddr: cluster.nodes[0]!.nameServerAddress, onError: () => undefined })
+    await inside.start()
+    await untilMastersAreSpread(inside)
     await admin.topics.create('Orders')
 
     const lookups = [
@@ -107,7 +111,6 @@ describe('outside addresses', () => {
       sendMessageAfter: () => undefined
     })
     await using consumer = await TestConsumer.start(outside, { topic: 'Orders', onError: () => undefined })
-    // A list that is fetched during the election lacks the queues that have no master.
     const queues = await producer.fetchPublishMessageQueues('Orders')
     assert.deepEqual(new Set(queues.map(({ brokerName }) => brokerName)), new Set(['broker-a', 'broker-b']))
     const sent: string[] = []

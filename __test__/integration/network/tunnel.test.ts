@@ -12,6 +12,7 @@ import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { env } from '../../support/servers/secured-site.js'
 import { Site } from '../../support/servers/site.js'
 import { tlsFixture } from '../../support/tls.js'
+import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
 import { BALANCER_HOST, Balancer } from '../helpers/balancer.js'
 import { onLinux } from '../helpers/held-files.js'
@@ -119,6 +120,7 @@ describe('tunnels through a balancer, with TLS and a user', onLinux, () => {
     })
     await site.start()
     const { admin, nodes } = site
+    await untilMastersAreSpread(admin)
     await addOutsider(admin)
     await admin.apply({
       topics: { Orders: { queues: 1 }, Payments: { queues: 1 }, Chat: { attributes: { 'message.type': 'LITE' } } }

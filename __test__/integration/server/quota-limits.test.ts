@@ -11,6 +11,7 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { setUpTeams, usageOf } from '../../support/servers/quotas.js'
 import { send } from '../../support/servers/replica-groups.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
+import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
 
 const onError = () => undefined
@@ -242,9 +243,7 @@ describe('quotas in a cluster', () => {
     await using root = await startAdmin(as('root'))
     for (const { brokerAddress } of servers)
       await until('it is ready', async () => (await root.replicas.readiness(brokerAddress)).ready)
-    await until('no master has to move', async () =>
-      (await root.replicas.list()).every(({ master }) => master?.preferred)
-    )
+    await untilMastersAreSpread(root)
     await root.access.createUser('shop', { password: keyOf('shop').secretKey })
     await root.access.allow('User:shop', [
       { resource: 'Topic:*', actions: ['All'], decision: 'Allow' },

@@ -37,6 +37,13 @@ export function handOverWhenInSync(admin: Admin, brokerName: string, to: string)
   return until(`${to} takes the master role`, handOver, { retryOn: isOutOfSyncOrElecting })
 }
 
+/** A new cluster with several replica groups moves its first masters to their nodes just after it is ready. */
+export async function untilMastersAreSpread(admin: Admin): Promise<void> {
+  await until('each master is on its preferred node', async () =>
+    (await admin.replicas.list()).every(({ master }) => master?.preferred)
+  )
+}
+
 /** Hands over until the cluster has settled with this master. */
 export async function makeMaster(cluster: Cluster, admin: Admin, node: ClusterNode): Promise<void> {
   const brokerName = cluster.brokerNames[0]!

@@ -262,10 +262,7 @@ export class AdminRequests {
 
   /** @throws RouteError when no name server knows the topic */
   async route(topic: string, options: AdminCallOptions): Promise<TopicRouteData> {
-    const { nameServerApi, masters } = this.instance
-    const limits = this.limits(options)
-    const lookUp = (): Promise<TopicRouteData | undefined> => nameServerApi.getTopicRoute(topic, limits)
-    const route = await masters.withMasters(lookUp, found => found?.brokerDatas ?? [], limits)
+    const route = await this.instance.fetchRouteWithMasters(topic, this.limits(options))
     if (route !== undefined) return route
     throw new RouteError(`topic ${excerpt(topic)} does not exist: the name servers have no route for it`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
