@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Admin, startCluster, startServer } from '../../../ts/index.js'
+import { Admin, PushConsumer, startCluster, startServer } from '../../../ts/index.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
@@ -55,6 +55,36 @@ test('no send fails and no message is lost when the master hands over, stops or 
   assert.notEqual(await cluster.master(), third)
   const healthy = /0 B behind its master.*all 3 replicas of broker broker-a are in sync/s
   await until('doctor finds all in sync', async () => healthy.test(await run('doctor')))
+})
+
+test('a queue passes to the next orderly member soon, although its unlock went to a master that has failed', async () => {
+  await using cluster = await startCluster()
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await admin.start()
+  await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
+  await using producer = await startProducer(cluster, PRODUCER)
+  const received = new Set<string>()
+  const startMember = async (instanceName: string): Promise<PushConsumer> => {
+    const options = { namesrvAddr: cluster.nameServerAddress, consumerGroup: 'billing', instanceName, onError }
+    const member = new PushConsumer(options)
+    member.subscribe(topic)
+    member.eachMessage(({ body }) => void received.add(`${instanceName} ${body}`), { orderly: true })
+    await member.start()
+    return member
+  }
+  await using old = await startMember('old')
+  await producer.send({ topic, body: 'before' })
+  await until('the old member has the queue', () => received.has('old before'))
+
+  const master = await cluster.master()
+  master.isolate()
+  old.unsubscribe(topic)
+  await cluster.ready()
+  // The only queue goes to the member whose name sorts first.
+  await using _new = await startMember('new')
+  await producer.send({ topic, body: 'after' })
+  // The new master would keep the lock for a minute.
+  await until('the new member has the queue', () => received.has('new after'), { timeoutMs: 40_000 })
 })
 
 test('Admin leaves a name server that is cut off from the cluster', async () => {

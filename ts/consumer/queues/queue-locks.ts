@@ -16,6 +16,7 @@ const RETRY_MS = 1_000
  * it to others.
  */
 const VALID_MS = 30_000
+const LEASE_MS = 2 * VALID_MS
 
 /** The exclusive right to consume a queue. */
 export class QueueLock {
@@ -49,6 +50,15 @@ interface Batch {
   readonly response: Promise<Grants>
 }
 
+/** A queue that this member has given up, and whose lock a broker may still keep for it. */
+interface Released {
+  readonly mq: MessageQueue
+  /** When the lock ends by itself. */
+  readonly expiresMs: number
+  /** The master that has unlocked it. The next master may not have copied that. */
+  unlockedAt?: string
+}
+
 /** The locks that brokers grant an orderly member on its queues (`impl/consumer/RebalanceImpl.java#lockAll`). */
 export class QueueLocks {
   readonly #instance: ClientInstance
@@ -59,6 +69,7 @@ export class QueueLocks {
   readonly #refused = new Set<string>()
   /** Queues whose last lock request failed, and may have taken effect. */
   readonly #unsure = new Map<string, MessageQueue>()
+  readonly #released = new Map<string, Released>()
   /** Unlock requests in flight. A lock request that overtook one would be undone by it. */
   readonly #unlocking = new Map<string, Promise<void>>()
   /** The calls of {@link lock} that have not ended. */
@@ -86,6 +97,8 @@ export class QueueLocks {
   }
 
   async #lock(mq: MessageQueue): Promise<boolean> {
+    // A repeated unlock would undo this request.
+    if (this.#released.delete(mq.key)) this.#unsure.set(mq.key, mq)
     await this.#unlocking.get(mq.key)
     if (this.#isClosed) return false
     const sentMs = timers.now()
@@ -113,12 +126,41 @@ export class QueueLocks {
     return this.#held.get(mq.key)
   }
 
-  /** Unlocks a queue; settles once other members can lock it. */
+  /**
+   * Unlocks a queue, and settles after the first attempt. The request is repeated if it fails or the master changes,
+   * because the queue's next owner would wait for a minute.
+   */
   async unlock(mq: MessageQueue): Promise<void> {
-    if (!this.#held.delete(mq.key)) return
-    const request = this.#unlock([mq]).finally(() => this.#unlocking.delete(mq.key))
-    this.#unlocking.set(mq.key, request)
+    const wasHeld = this.#held.delete(mq.key)
+    const wasUnsure = this.#unsure.delete(mq.key)
+    if (!wasHeld && !wasUnsure) return
+    this.#released.set(mq.key, { mq, expiresMs: timers.now() + LEASE_MS })
+    await this.#unlockReleased([mq])
+  }
+
+  async #unlockReleased(mqs: readonly MessageQueue[]): Promise<void> {
+    if (mqs.length === 0) return
+    const request = this.#unlock(mqs)
+    for (const { key } of mqs) this.#unlocking.set(key, request)
     await request
+    for (const { key } of mqs) if (this.#unlocking.get(key) === request) this.#unlocking.delete(key)
+    if (this.#stillLocked().length > 0) this.#renewAt(timers.now() + RETRY_MS)
+  }
+
+  /** The released queues that their present master has not unlocked, and is not being asked to. */
+  #stillLocked(): MessageQueue[] {
+    const queues: MessageQueue[] = []
+    for (const [key, { mq, expiresMs, unlockedAt }] of this.#released) {
+      const master = this.#masterOf(mq)
+      if (timers.now() >= expiresMs) this.#released.delete(key)
+      else if (master !== undefined && master !== unlockedAt && !this.#unlocking.has(key)) queues.push(mq)
+    }
+    return queues
+  }
+
+  #masterOf(mq: MessageQueue): string | undefined {
+    const { routes } = this.#instance
+    return routes.masterAddress(routes.brokerNameOf(mq))
   }
 
   /**
@@ -131,13 +173,13 @@ export class QueueLocks {
     if (locks.length > 0) this.#renewAt(timers.now())
   }
 
-  /** A new master does not know the locks of the old one. */
+  /** A new master may have missed the last locks and unlocks of the old one. */
   routesChanged(): void {
-    const { routes } = this.#instance
     for (const lock of this.#held.values()) {
-      const master = routes.masterAddress(routes.brokerNameOf(lock.mq))
+      const master = this.#masterOf(lock.mq)
       if (master !== undefined && master !== lock.address) this.#lose(lock)
     }
+    void this.#unlockReleased(this.#stillLocked())
   }
 
   /** The lock stays in the table, because the broker may still have it and then needs the unlock request. */
@@ -153,9 +195,11 @@ export class QueueLocks {
     timers.clearTimeout(this.#timer)
     // A lock that is granted after the unlock would keep the other members from its queue for a minute.
     await Promise.all(this.#locking)
-    const mqs = [...this.#held.values()].map(lock => lock.mq)
+    const held = [...this.#held.values()].map(lock => lock.mq)
+    const mqs = [...held, ...this.#unsure.values(), ...this.#stillLocked()]
     this.#held.clear()
-    await this.#unlock([...mqs, ...this.#unsure.values()])
+    this.#released.clear()
+    await this.#unlock(mqs)
   }
 
   #startBatch(): Batch {
@@ -177,6 +221,7 @@ export class QueueLocks {
 
   async #renew(): Promise<void> {
     this.#dueMs = Infinity
+    void this.#unlockReleased(this.#stillLocked())
     const sentMs = timers.now()
     // Also those that are lost: no call starts under them, but one may still be running.
     const locks = [...this.#held.values()]
@@ -207,9 +252,13 @@ export class QueueLocks {
   }
 
   #unlock(mqs: readonly MessageQueue[]): Promise<void> {
-    return this.#eachBroker(mqs, 'unlocking', (address, given) =>
-      this.#instance.brokerApi.unlockBatchMQ(address, this.#lockSet(given), this.#instance.waitOptions())
-    )
+    return this.#eachBroker(mqs, 'unlocking', async (address, given) => {
+      await this.#instance.brokerApi.unlockBatchMQ(address, this.#lockSet(given), this.#instance.waitOptions())
+      for (const { key } of given) {
+        const released = this.#released.get(key)
+        if (released !== undefined) released.unlockedAt = address
+      }
+    })
   }
 
   #lockSet(mqSet: readonly MessageQueue[]): Parameters<ClientInstance['brokerApi']['lockBatchMQ']>[1] {

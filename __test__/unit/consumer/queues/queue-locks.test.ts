@@ -224,3 +224,53 @@ describe('an orderly member whose broker may have restarted', () => {
     assert.deepEqual(queue.consumer.assignedMessageQueues, [])
   })
 })
+
+describe('an orderly member that gives a queue up', () => {
+  const unlockedAt = ({ remoting }: ScriptedQueue): string[] =>
+    remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ).map(({ address }) => address)
+
+  async function passSeconds(queue: ScriptedQueue, seconds: number): Promise<void> {
+    for (let second = 0; second < seconds; second++) await queue.pass(1_000)
+  }
+
+  /** @param refusals how many unlock requests fail */
+  async function givenUp(t: TestContext, refusals: number): Promise<ScriptedQueue> {
+    const queue = await new ScriptedQueue(t).start(undefined, true)
+    queue.remoting.answers.set(RequestCode.UNLOCK_BATCH_MQ, () => (refusals-- > 0 ? { code: 14 } : {}))
+    queue.consumer.unsubscribe('T')
+    for (let ticks = 0; ticks < 10; ticks++) await queue.pass(10)
+    assert.deepEqual(unlockedAt(queue), [MASTER])
+    return queue
+  }
+
+  it('repeats the unlock until the broker has taken it', async t => {
+    await using queue = await givenUp(t, 2)
+    await passSeconds(queue, 10)
+    assert.deepEqual(unlockedAt(queue), [MASTER, MASTER, MASTER])
+  })
+
+  it('unlocks it at a new master too, which may have missed that', async t => {
+    await using queue = await givenUp(t, 0)
+    queue.brokerAddrs = { 0: SLAVE }
+    await passSeconds(queue, 40)
+    assert.deepEqual(unlockedAt(queue), [MASTER, SLAVE])
+  })
+
+  it('stops repeating when the lock has expired', async t => {
+    await using queue = await givenUp(t, Infinity)
+    await passSeconds(queue, 61)
+    const { length } = unlockedAt(queue)
+    await passSeconds(queue, 10)
+    assert.equal(unlockedAt(queue).length, length)
+  })
+
+  it('does not unlock a queue that it has taken again', async t => {
+    await using queue = await givenUp(t, Infinity)
+    queue.consumer.subscribe('T')
+    await passSeconds(queue, 5)
+    assert.equal(queue.consumer.assignedMessageQueues.length, 1)
+    const { length } = unlockedAt(queue)
+    await passSeconds(queue, 20)
+    assert.equal(unlockedAt(queue).length, length)
+  })
+})
