@@ -7,12 +7,14 @@ import { after, before, describe, it } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { mustYield } from '../../../ts/event-loop.js'
 import {
   Admin,
   type MessageExt,
   MessageStore,
   PushConsumer,
   type Server,
+  SimpleConsumer,
   compressBody,
   startServer
 } from '../../../ts/index.js'
@@ -291,6 +293,16 @@ describe('a push consumer', () => {
     await until('all have arrived', () => matches.length === COUNT)
     context.disable()
     assert.deepEqual(new Set(matches), new Set([true]))
+  })
+
+  it('gives a waiting receive() its message although the event loop was blocked after that arrived', async () => {
+    const options = { namesrvAddr: server.nameServerAddress, consumerGroup: 'blocked' }
+    await using consumer = new SimpleConsumer({ ...options, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' })
+    consumer.subscribe('Small')
+    // Longer than a message may wait for a call.
+    consumer.registerFilterMessageHook({ hookName: 'slow', filterMessage: () => void (mustYield(), block(1_300)) })
+    await consumer.start()
+    assert.equal((await consumer.receive({ maxMessages: 1, waitMs: 0 })).length, 1)
   })
 
   it('does not starve another one that has a backlog too', async () => {

@@ -106,6 +106,8 @@ export class Receives implements Arrivals, PopSink {
   }
 
   withdraw(beforeMs: number): MessageExt[] {
+    // Only a busy event loop has kept the messages from these calls, which might otherwise return none.
+    if (this.#waiters.size > 0) return []
     const stale = this.#buffered.filter(({ queue }) => queue.heldSinceMs < beforeMs)
     this.#buffered = this.#buffered.filter(({ queue }) => queue.heldSinceMs >= beforeMs)
     return stale.map(({ message }) => message)
