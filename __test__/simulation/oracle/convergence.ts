@@ -146,9 +146,12 @@ export function statusesMatch(world: World): Promise<void> {
   return converge(world, 'status', 3 * SECOND, () => wrongStatuses(world))
 }
 
-/** For groups that have caught up, or had when their last member left. */
+/**
+ * For groups that have caught up, or had when their last member left. A longer tick causes one election after another,
+ * and each renews the locks of a member that has died.
+ */
 export function lagMatches(world: World, subscribers: readonly Subscriber[]): Promise<void> {
-  return converge(world, 'lag', 3 * SECOND, async () => {
+  return converge(world, 'lag', SECOND, async () => {
     const problems = []
     for (const subscriber of subscribers) {
       const members = world.members.filter(member => member.subscriber === subscriber && member.isRunning)
