@@ -81,7 +81,7 @@ test('a queue passes to the next orderly member soon, although its unlock went t
   old.unsubscribe(topic)
   await cluster.ready()
   // The only queue goes to the member whose name sorts first.
-  await using _new = await startMember('new')
+  await using _ = await startMember('new')
   await producer.send({ topic, body: 'after' })
   // The new master would keep the lock for a minute.
   await until('the new member has the queue', () => received.has('new after'), { timeoutMs: 40_000 })

@@ -225,14 +225,14 @@ describe('an orderly member whose broker may have restarted', () => {
   })
 })
 
+const unlockedAt = ({ remoting }: ScriptedQueue): string[] =>
+  remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ).map(({ address }) => address)
+
+async function passSeconds(queue: ScriptedQueue, seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second++) await queue.pass(1_000)
+}
+
 describe('an orderly member that gives a queue up', () => {
-  const unlockedAt = ({ remoting }: ScriptedQueue): string[] =>
-    remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ).map(({ address }) => address)
-
-  async function passSeconds(queue: ScriptedQueue, seconds: number): Promise<void> {
-    for (let second = 0; second < seconds; second++) await queue.pass(1_000)
-  }
-
   /** @param refusals how many unlock requests fail */
   async function givenUp(t: TestContext, refusals: number): Promise<ScriptedQueue> {
     const queue = await new ScriptedQueue(t).start(undefined, true)
