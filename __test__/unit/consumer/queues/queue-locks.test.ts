@@ -232,17 +232,17 @@ async function passSeconds(queue: ScriptedQueue, seconds: number): Promise<void>
   for (let second = 0; second < seconds; second++) await queue.pass(1_000)
 }
 
-describe('an orderly member that gives a queue up', () => {
-  /** @param refusals how many unlock requests fail */
-  async function givenUp(t: TestContext, refusals: number): Promise<ScriptedQueue> {
-    const queue = await new ScriptedQueue(t).start(undefined, true)
-    queue.remoting.answers.set(RequestCode.UNLOCK_BATCH_MQ, () => (refusals-- > 0 ? { code: 14 } : {}))
-    queue.consumer.unsubscribe('T')
-    for (let ticks = 0; ticks < 10; ticks++) await queue.pass(10)
-    assert.deepEqual(unlockedAt(queue), [MASTER])
-    return queue
-  }
+/** @param refusals how many unlock requests fail */
+async function givenUp(t: TestContext, refusals: number): Promise<ScriptedQueue> {
+  const queue = await new ScriptedQueue(t).start(undefined, true)
+  queue.remoting.answers.set(RequestCode.UNLOCK_BATCH_MQ, () => (refusals-- > 0 ? { code: 14 } : {}))
+  queue.consumer.unsubscribe('T')
+  for (let ticks = 0; ticks < 10; ticks++) await queue.pass(10)
+  assert.deepEqual(unlockedAt(queue), [MASTER])
+  return queue
+}
 
+describe('an orderly member that gives a queue up', () => {
   it('repeats the unlock until the broker has taken it', async t => {
     await using queue = await givenUp(t, 2)
     await passSeconds(queue, 10)
