@@ -152,6 +152,13 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     assert.ok(traffic.sent.at(-1)! >= 0 && traffic.sent.at(-1) !== null && traffic.finished.at(-1) !== null)
   })
 
+  it('is not widened by a chart that has yet to follow a narrower window', async () => {
+    await page.goto(served.url)
+    const chart = page.locator('.curve .uplot')
+    await chart.evaluate(element => void (element.style.width = '2000px'))
+    assert.ok(await page.evaluate<boolean>('document.documentElement.scrollWidth <= innerWidth'))
+  })
+
   it('tails a topic, and publishes to it', async () => {
     await page.goto(`${served.url}/#/tail?topic=${TOPIC}`)
     await page.getByText('Waiting for new messages').waitFor()
