@@ -51,7 +51,7 @@ export interface PopSink {
   readonly renews: boolean
   demand(): Demand
   take(messages: readonly MessageExt[], queue: HeldMessages): void
-  /** Removes and returns the messages that arrived before this time and that the application has not got. */
+  /** Removes and returns the messages that arrived before this time and for which no call is waiting. */
   withdraw(beforeMs: number): MessageExt[]
   /** Called when every subscribed topic fails on every broker. */
   failed?(error: Error): void

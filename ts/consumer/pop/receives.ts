@@ -136,6 +136,8 @@ export class Receives implements Arrivals, PopSink {
 
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     for (const waiter of this.#waiters) this.#remove(waiter).resolve([])
+    // These were kept for the calls above, and would stay hidden until the loops have finished.
+    this.receiver.leases.release(this.withdraw(Infinity))
     return endsWithin(deadlineMs, this.#loopsFinished([]), signal)
   }
 
