@@ -5,7 +5,8 @@ import { encodeHeartbeat } from '../client/heartbeat.js'
 import { wrapNamespace } from '../client/namespace.js'
 import { BrokerError } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { parseFastJson } from '../route/fast-json.js'
+import type { BrokerData } from '../route/topic-route-data.js'
+import { parseClusterInfo } from '../route/topic-route-data.js'
 import { Brokers } from './brokers.js'
 import type { Caller } from './callers.js'
 import { problemOf } from './problem.js'
@@ -34,9 +35,11 @@ export async function logIn(caller: Caller, topic: string): Promise<void> {
 async function anyBroker(instance: ClientInstance, topic: string): Promise<string | undefined> {
   const { nameServerApi } = instance
   const route = await nameServerApi.getTopicRoute(topic, instance.waitOptions())
-  if (route !== undefined) return route.brokerDatas.flatMap(({ brokerAddrs }) => [...brokerAddrs.values()])[0]
+  if (route !== undefined) return firstAddress(route.brokerDatas)
   const { body } = await nameServerApi.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, instance.waitOptions())
-  // As `ClusterInfo.java` writes it.
-  const info = parseFastJson(body, 'the cluster info') as { brokerAddrTable: Record<string, { brokerAddrs: object }> }
-  return Object.values(info.brokerAddrTable).flatMap(({ brokerAddrs }) => Object.values(brokerAddrs))[0]
+  return firstAddress(parseClusterInfo(body))
+}
+
+function firstAddress(brokers: readonly BrokerData[]): string | undefined {
+  return brokers.flatMap(({ brokerAddrs }) => [...brokerAddrs.values()])[0]
 }
