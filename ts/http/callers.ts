@@ -99,8 +99,8 @@ export class Callers {
   }
 
   /**
-   * Runs the login of a caller that is not accepted yet. Those of one address take turns, or the throttle would count
-   * a burst of guesses only after all were tried.
+   * Runs the login of a caller that is not accepted yet. Those of one address take turns, so that the throttle counts
+   * each wrong password before the next guess of a burst.
    *
    * @throws Problem
    */

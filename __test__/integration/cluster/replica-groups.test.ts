@@ -116,15 +116,14 @@ describe('a cluster of three replica groups', () => {
     const queue = new MessageQueue('Moving', 'broker-c', 0)
     await using producer = await startProducer(cluster, { onError })
     const queues = await producer.fetchPublishMessageQueues('Moving')
-    let isMoving = true
+    const finished = new AbortController()
     const move = async (): Promise<void> => {
       for (const node of [0, 1, 2])
         await handOverWhenInSync(admin, 'broker-c', cluster.nodes[node]!.brokerAddresses[2]!)
     }
-    const moved = move().finally(() => (isMoving = false))
+    const moved = move().finally(() => finished.abort())
     const repeat = async (check: () => Promise<void>): Promise<void> => {
-      // oxlint-disable-next-line no-unmodified-loop-condition -- the hand-overs end it
-      while (isMoving) await check()
+      while (!finished.signal.aborted) await check()
     }
     await Promise.all([
       moved,

@@ -295,16 +295,6 @@ describe('a push consumer', () => {
     assert.deepEqual(new Set(matches), new Set([true]))
   })
 
-  it('gives a waiting receive() its message although the event loop was blocked after that arrived', async () => {
-    const options = { namesrvAddr: server.nameServerAddress, consumerGroup: 'blocked' }
-    await using consumer = new SimpleConsumer({ ...options, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' })
-    consumer.subscribe('Small')
-    // Longer than a message may wait for a call.
-    consumer.registerFilterMessageHook({ hookName: 'slow', filterMessage: () => void (mustYield(), block(1_300)) })
-    await consumer.start()
-    assert.equal((await consumer.receive({ maxMessages: 1, waitMs: 0 })).length, 1)
-  })
-
   it('does not starve another one that has a backlog too', async () => {
     const calls: string[] = []
     await using first = consumerOf('first')
@@ -316,5 +306,17 @@ describe('a push consumer', () => {
     await until('all have arrived', () => calls.length === 2 * COUNT)
     const switches = calls.filter((group, at) => at > 0 && group !== calls[at - 1]).length
     assert.ok(switches > COUNT / 4, `${switches} switches`)
+  })
+})
+
+describe('a simple consumer', () => {
+  it('gives a waiting receive() its message although the event loop was blocked after that arrived', async () => {
+    const options = { namesrvAddr: server.nameServerAddress, consumerGroup: 'blocked' }
+    await using consumer = new SimpleConsumer({ ...options, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' })
+    consumer.subscribe('Small')
+    // It uses up a slice of time, so the timers run first, and takes longer than a message may wait for a call.
+    consumer.registerFilterMessageHook({ hookName: 'slow', filterMessage: () => void (mustYield(), block(1_300)) })
+    await consumer.start()
+    assert.equal((await consumer.receive({ maxMessages: 1, waitMs: 0 })).length, 1)
   })
 })

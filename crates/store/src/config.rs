@@ -51,7 +51,7 @@ pub struct StoreConfig {
     /// `messageDelayLevel`: the delays of levels 1, 2, ..., separated by single spaces. Default: `1s 5s 10s 30s 1m 2m
     /// 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h`.
     pub message_delay_levels: Vec<Duration>,
-    /// `messageIndexEnable`: indexes messages by key. If disabled, queries find only previously indexed messages.
+    /// `messageIndexEnable`: indexes messages by key. While it is off, queries do not find new messages.
     /// Default: `true`.
     pub message_index_enable: bool,
     /// `maxHashSlotNum`: hash slots per index file. The active file takes 4 bytes of memory per used slot. Changing it

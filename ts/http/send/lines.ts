@@ -70,8 +70,7 @@ function readLine(json: string, { topic, key, maxMessageSize }: Batch, index: nu
     throw invalid('it has a deduplicationId beside the Idempotency-Key')
   if (key !== undefined) fields['deduplicationId'] = `${key}:${index}`
   fields['topic'] = topic
-  // `Message` checks the type of each field.
-  const init = fields as unknown as MessageInit
+  const init = fields as unknown as MessageInit // Safe because `Message` checks the type of each field.
   checkPriority(init)
   const message = new Message(init, body)
   const maxBytes = json.length * BYTES_PER_CHARACTER
