@@ -5,7 +5,7 @@ import type { ServerOptions } from '../server/options.js'
 import { type Server, startServer } from '../server/server.js'
 import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'
 import { RunningTime } from './running-time.js'
-import { type Blockage, LOOPBACK, Relay } from './relay.js'
+import { type Blockage, type Classifier, LOOPBACK, Relay } from './relay.js'
 
 /** A slave's handshake ends with its id. With authentication, a greeting precedes it. */
 const HANDSHAKE_BYTES = 16
@@ -104,7 +104,7 @@ export class Network {
       .findIndex(file => existsSync(file) && readFileSync(file, 'utf8').trim().endsWith(suffix))
   }
 
-  async #relay(port: number, target: number, classify: (firstBytes: Buffer) => Blockage): Promise<number> {
+  async #relay(port: number, target: number, classify: Classifier): Promise<number> {
     const relay = await Relay.open(port, target, classify)
     this.#relays.push(relay)
     return relay.port

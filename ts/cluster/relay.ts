@@ -35,16 +35,19 @@ class Flow {
 /** Whether a connection is blocked towards the server, and towards the client. */
 export type Blockage = () => readonly [up: boolean, down: boolean]
 
+/** Gets what a client sends, until it knows the blockage of that connection. Nothing is blocked before that. */
+export type Classifier = (bytes: Buffer) => Blockage | undefined
+
 /** Forwards TCP connections to a port of this machine. */
 export class Relay {
   readonly #server: Server
   readonly #flows = new Map<Socket, Flow>()
 
-  private constructor(target: number, classify: (firstBytes: Buffer) => Blockage) {
+  private constructor(target: number, classify: Classifier) {
     this.#server = createServer({ noDelay: true }, client => {
       const server = connect({ host: LOOPBACK, port: target, noDelay: true })
       let blockage: Blockage | undefined
-      client.once('data', (chunk: Buffer) => (blockage = classify(chunk)))
+      client.on('data', (chunk: Buffer) => (blockage ??= classify(chunk)))
       this.#flows.set(client, new Flow(client, server, () => blockage?.()[0] === true))
       this.#flows.set(server, new Flow(server, client, () => blockage?.()[1] === true))
       const forget = (): void => {
@@ -54,8 +57,8 @@ export class Relay {
     })
   }
 
-  /** Listens on `port`, or with 0 on a free one. `classify` is called once for each connection. */
-  static async open(port: number, target: number, classify: (firstBytes: Buffer) => Blockage): Promise<Relay> {
+  /** Listens on `port`, or with 0 on a free one. */
+  static async open(port: number, target: number, classify: Classifier): Promise<Relay> {
     const relay = new Relay(target, classify)
     await once(relay.#server.listen(port, LOOPBACK), 'listening')
     return relay

@@ -114,11 +114,12 @@ describe('a revocation in a cluster with cut links', () => {
     for (const [to, { port }] of network.nodes.entries()) {
       for (let own = port; own < port + GROUPS * PORT_STRIDE; own += PORT_STRIDE) {
         const relay = await Relay.open(own + TO_RELAY, own, request => {
-          // A node that asks for the master's users names itself last in `via`.
-          const from = network.nodes.findIndex(
-            (_, node) => request.includes(`${brokersOf(node)[0]}"`) && request.includes('"via"')
-          )
-          return () => [from >= 0 && isCutForUsers(from, to), from >= 0 && isCutForUsers(to, from)]
+          // A node that asks for the master's users names itself last in `via`. Its connection may begin with any
+          // other request.
+          const sender = /"via":"([^"]*)"/.exec(request.toString('latin1'))?.[1]?.split(';').at(-1)
+          const from = network.nodes.findIndex((_, node) => brokersOf(node)[0] === sender)
+          if (from < 0) return undefined
+          return () => [isCutForUsers(from, to), isCutForUsers(to, from)]
         })
         relays.push(relay)
       }
