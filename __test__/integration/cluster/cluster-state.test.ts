@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { it } from 'node:test'
-import { Admin } from '../../../ts/index.js'
+import { Admin, startCluster } from '../../../ts/index.js'
 import { fillFirstSet, fillSecondSet, settleDifferences } from '../../support/checks/differing-sets.js'
 import { succeeds } from '../../support/cli.js'
 import { SECURED, accepts, env, superUser } from '../../support/servers/secured-site.js'
@@ -129,6 +129,20 @@ it('a setting of the cluster reaches replaced nodes, further groups and standbys
   assert.equal(await retentionAt(admin, archive!.address), '2160 broker')
   await admin.cluster.updateSettings({ fileReservedTime: null })
   assert.equal(await retentionAt(admin, own!.address), '72 default')
+})
+
+it('the nodes that are down count as outdated, also while the controllers have no leader', async () => {
+  await using cluster = await startCluster()
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError: () => undefined })
+  await admin.start()
+  const master = await cluster.master()
+  const majority = cluster.nodes.filter(node => node !== master)
+  for (const node of majority) await node.stop()
+  const outdatedBrokers = await admin.access.outdatedBrokers()
+  assert.deepEqual(
+    outdatedBrokers.map(({ address }) => address).toSorted(),
+    majority.map(({ brokerAddress }) => brokerAddress).toSorted()
+  )
 })
 
 it('a restored cluster has its settings, and a new node without users stays out', async () => {

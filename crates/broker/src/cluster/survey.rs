@@ -28,6 +28,16 @@ struct Status {
     has_quorum: bool,
     #[serde(default)]
     broker_names: Vec<String>,
+    #[serde(default)]
+    replicas: BTreeMap<String, Vec<String>>,
+}
+
+/// What a controller knows of all replica groups, by their names.
+pub(super) enum KnownGroups {
+    /// It leads.
+    Described(BTreeMap<String, ReplicasInfo>),
+    /// It does not lead, so it has the addresses of the replicas, but does not know which are alive.
+    Listed(BTreeMap<String, Vec<String>>),
 }
 
 /// The view of each broker in this process, that of `core` first.
@@ -132,14 +142,11 @@ async fn group_at(client: &Client, address: &str, broker_name: &str) -> Option<R
     groups_at(client, address, &[broker_name.to_owned()], TIMEOUT).await?.remove(broker_name)
 }
 
-/// All replica groups that a controller knows, if it leads.
-pub(super) async fn all_groups_at(
-    client: &Client,
-    address: &str,
-    timeout: Duration,
-) -> Option<BTreeMap<String, ReplicasInfo>> {
+/// `None` if the controller gives no status.
+pub(super) async fn all_groups_at(client: &Client, address: &str, timeout: Duration) -> Option<KnownGroups> {
     let status: Status = body_of(&client.invoke(address, CONTROLLER_GET_STATUS, &(), &[], timeout).await.ok()?)?;
-    groups_at(client, address, &status.broker_names, timeout).await
+    let described = groups_at(client, address, &status.broker_names, timeout).await;
+    Some(described.map_or(KnownGroups::Listed(status.replicas), KnownGroups::Described))
 }
 
 /// The replica groups with these names. Only the leader describes them.

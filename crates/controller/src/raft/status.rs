@@ -1,11 +1,14 @@
 //! What a controller reports about itself.
 
+use std::collections::BTreeMap;
+
 use openraft::ServerState;
 use serde::Serialize;
 
 use super::Consensus;
 use super::format::{NodeId, Store};
 use super::start::RECOVERY;
+use crate::state::Group;
 
 /// The body of the response to `CONTROLLER_GET_STATUS`.
 #[derive(Serialize)]
@@ -24,6 +27,8 @@ pub(crate) struct Status {
     /// `brokers` is not known yet.
     is_opening: bool,
     broker_names: Vec<String>,
+    /// The addresses of the replicas, by the name of their group.
+    replicas: BTreeMap<String, Vec<String>>,
     /// Whether `peers` is from the log.
     has_changed_peers: bool,
     state: &'static str,
@@ -67,13 +72,17 @@ impl Consensus {
         let (peers, located, node) = (book.peers(), book.located(), self.greeting().node);
         let votes = |id: NodeId| located.configs.iter().all(|voters| voters.contains(&id));
         let is_joining = |address: &&String| located.nodes_at(address).map(votes).reduce(|a, b| a && b) != Some(true);
+        let addresses = |group: &Group| group.replicas.values().map(|replica| replica.address.clone()).collect();
+        let replicas: BTreeMap<_, _> =
+            self.storage.read(|state| state.groups.iter().map(|(name, it)| (name.clone(), addresses(it))).collect());
         Status {
             cluster_id: self.storage.cluster_id(),
             index: peers.iter().position(|address| *address == book.address(node)),
             joining: peers.iter().filter(is_joining).cloned().collect(),
             peers,
             is_opening: *self.store.lock() == Store::Opening,
-            broker_names: self.storage.read(|state| state.groups.keys().cloned().collect()),
+            broker_names: replicas.keys().cloned().collect(),
+            replicas,
             has_changed_peers: book.is_recorded(),
             configured_peers: self.configured.clone(),
             brokers: self.brokers.lock().values().map(|(address, _)| address.clone()).collect(),

@@ -1,6 +1,6 @@
 //! Which brokers follow the keeper and where sets differ, for the result of a change and for `doctor`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -11,7 +11,7 @@ use rocketmq_remoting::Client;
 use serde::Serialize;
 
 use super::ClusterState;
-use crate::cluster::survey::all_groups_at;
+use crate::cluster::survey::{KnownGroups, all_groups_at};
 
 /// For each of two requests, which together are shorter than a node waits that has passed the request on.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(300);
@@ -44,7 +44,7 @@ pub(super) struct Members {
 }
 
 impl ClusterState {
-    /// `client` signs for the controllers. Without a leader among them, the replicas are those that were known last.
+    /// `client` signs for the controllers. If none of them responds, the replicas are those that were known last.
     pub(super) async fn members(&self, client: &Client) -> Members {
         let sets = cluster::with_record(&self.core, |record| record.sets.clone());
         let mut groups = self.own_groups();
@@ -65,17 +65,27 @@ impl ClusterState {
         Members { groups, sets: set_of_group, replicas: self.members.lock().clone(), differences }
     }
 
-    /// The replicas of all groups, if a controller leads.
+    /// The replicas of all groups. Without a leader they are those that any controller lists, and all count as alive.
     pub(super) async fn ask_for_replicas(&self, client: &Client) -> Option<Vec<Member>> {
         let controllers = self.core.config().replication.controllers.clone();
         let mut responses: FuturesUnordered<_> =
             controllers.iter().map(|address| all_groups_at(client, address, CONTROLLER_TIMEOUT)).collect();
+        let mut listed = BTreeSet::new();
         while let Some(response) = responses.next().await {
-            if let Some(known) = response {
-                return Some(known.into_values().flat_map(members_of).collect());
+            match response {
+                Some(KnownGroups::Described(groups)) => {
+                    return Some(groups.into_values().flat_map(members_of).collect());
+                }
+                Some(KnownGroups::Listed(groups)) => {
+                    for (name, addresses) in groups {
+                        listed.extend(addresses.into_iter().map(|address| (name.clone(), address)));
+                    }
+                }
+                None => {}
             }
         }
-        None
+        let member = |(broker_name, address)| Member { broker_name, address, is_alive: true };
+        (!listed.is_empty()).then(|| listed.into_iter().map(member).collect())
     }
 }
 
