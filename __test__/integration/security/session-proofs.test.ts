@@ -4,6 +4,7 @@ import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import { type TestContext, describe, it } from 'node:test'
 import type { TLSSocket } from 'node:tls'
+import { BrokerApi } from '../../../ts/client/broker-api.js'
 import { encodeHeartbeat } from '../../../ts/client/heartbeat.js'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Producer, ResponseCode, SessionCredentials, startServer } from '../../../ts/index.js'
@@ -34,8 +35,21 @@ const PATIENT = { sendMsgTimeout: 30_000, onError: () => undefined }
 
 const order = (body: string) => ({ topic: 'Orders', body })
 
+let lastTurn: Promise<unknown> = Promise.resolve()
+
+/** A heartbeat is always signed, and would pass for a signed send if it came while that is measured. */
+function inTurn<T>(step: () => Promise<T>): Promise<T> {
+  const done = lastTurn.then(step, step)
+  lastTurn = done
+  return done
+}
+
 /** A broker behind a balancer. The user shop may send to Orders, and bank to Payments. */
 async function setUp(t: TestContext, { endsTls = false } = {}) {
+  const { heartbeat } = BrokerApi.prototype
+  t.mock.method(BrokerApi.prototype, 'heartbeat', function (this: BrokerApi, ...args: Parameters<typeof heartbeat>) {
+    return inTurn(() => heartbeat.apply(this, args))
+  })
   const log: string[] = []
   const balancer = await new TlsBalancer({ endsTls }).listen()
   const server = await startServer({
@@ -63,10 +77,12 @@ async function setUp(t: TestContext, { endsTls = false } = {}) {
   return { balancer, admin, log, producerOf }
 }
 
-async function isSigned(balancer: TlsBalancer, send: () => Promise<unknown>): Promise<boolean> {
-  const before = balancer.bytes
-  await send()
-  return balancer.bytes - before >= TOKEN.length
+function isSigned(balancer: TlsBalancer, send: () => Promise<unknown>): Promise<boolean> {
+  return inTurn(async () => {
+    const before = balancer.bytes
+    await send()
+    return balancer.bytes - before >= TOKEN.length
+  })
 }
 
 /** Sends until a connection's first heartbeat has got its response. No send may fail meanwhile. */
