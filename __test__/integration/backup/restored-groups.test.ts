@@ -79,7 +79,7 @@ describe('a backup of two replica groups', () => {
   it('with --if-new makes a new cluster, and leaves data and a cluster that exists alone', async () => {
     await using site = await Site.plan({ groups: 2, settings })
     const [first, second, third] = [site.nodes[0]!, site.nodes[1]!, site.nodes[2]!]
-    const restore = ({ dataDir, nameServer }: NodeProcess, from = backup) => [
+    const restore = ({ dataDir, nameServer }: Pick<NodeProcess, 'dataDir' | 'nameServer'>, from = backup) => [
       'restore',
       from,
       '--data',
@@ -89,7 +89,9 @@ describe('a backup of two replica groups', () => {
       '--node',
       nameServer
     ]
-    await cli(...restore(first), '--node', 'other:9876').failsWith(/--node must be one of --peers/)
+    await cli(...restore({ dataDir: first.dataDir, nameServer: 'other:9876' })).failsWith(
+      /--node must be one of --peers/
+    )
 
     await using restoring = spawnCli(restore(first))
     await using settling = spawnCli(restore(second))
