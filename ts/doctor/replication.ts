@@ -65,7 +65,7 @@ async function examineGroups(
   try {
     const groups = await admin.replicas.list()
     return [
-      ...groups.flatMap(group => [...judge(group), ...judgePlacement(group), ...judgeDrains(group)]),
+      ...groups.flatMap(group => [...judge(group), ...judgeHeldMaster(group), ...judgeDrains(group)]),
       ...(await Promise.all(groups.flatMap(group => examineStandbys(admin, group)))),
       ...judgeStandbyCoverage(groups),
       ...judgeLayout(await controllers, groups)
@@ -110,7 +110,7 @@ function judgeDrains({ brokerName, replicas }: ReplicaGroup): Finding[] {
     )
 }
 
-function judgePlacement({ brokerName, master, held }: ReplicaGroup): Finding[] {
+function judgeHeldMaster({ brokerName, master, held }: ReplicaGroup): Finding[] {
   if (held !== true) return []
   const what = `the master of broker ${brokerName} stays at ${master?.address} after a hand-over, so the load is uneven`
   return [warning(what, 'unless that is intended: rocketmq-native replicas balance')]

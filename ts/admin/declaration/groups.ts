@@ -5,7 +5,7 @@ import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, isGroupOfUser } from 
 import { topicAttributeChanges } from '../groups/group-topic-settings.js'
 import { liteAttributeChanges } from '../groups/lite-group-settings.js'
 import { type Path, checkAt, mistake } from './paths.js'
-import { type Placement, describePlaced, planPlaced, readPlacements } from './placement.js'
+import { type SettingsByBroker, describePerBroker, planPerBroker, readPerBroker } from './per-broker.js'
 import { type Entry, type Step, type Survey, withoutDefaults } from './section.js'
 import { type FieldType, type Fields, fieldsAt, isAbsent } from './shape.js'
 import type { Declared, GroupDeclaration } from './types.js'
@@ -30,9 +30,9 @@ export function groupEntry(path: Path, name: string, given: unknown): Entry {
   }
   const plan = async (survey: Survey): Promise<Step[]> => {
     const [{ groups, requests }, { signal }] = [survey.admin, survey.where]
-    const present = (await placements(survey)).get(name) ?? new Map<string, Fields>()
+    const present = (await existingGroups(survey)).get(name) ?? new Map<string, Fields>()
     checkLite(path, name, wanted, present)
-    return planPlaced(
+    return planPerBroker(
       survey,
       {
         kind: 'group',
@@ -58,7 +58,7 @@ function checkOf(field: string): (settings: Fields) => unknown {
   return field === 'topics' ? topicAttributeChanges : limitAttributeChanges
 }
 
-function checkLite(path: Path, group: string, wanted: GroupDeclaration, present: Placement): void {
+function checkLite(path: Path, group: string, wanted: GroupDeclaration, present: SettingsByBroker): void {
   const [model]: Iterable<GroupDeclaration> = present.values()
   if (model !== undefined && wanted.liteParent !== undefined && wanted.liteParent !== model.liteParent)
     throw mistake([...path, 'liteParent'], 'it cannot be changed in a group that exists; delete the group first')
@@ -67,9 +67,9 @@ function checkLite(path: Path, group: string, wanted: GroupDeclaration, present:
 }
 
 /** Brokers cannot be asked for one group without creating it. */
-function placements(survey: Survey): Promise<Map<string, Placement>> {
+function existingGroups(survey: Survey): Promise<Map<string, SettingsByBroker>> {
   return survey.list('groups', () =>
-    readPlacements(survey, async function* (broker) {
+    readPerBroker(survey, async function* (broker) {
       for await (const { group, ...settings } of survey.admin.groups.configs(broker, survey.where))
         yield [group, { topics: [], ...settings }]
     })
@@ -77,7 +77,7 @@ function placements(survey: Survey): Promise<Map<string, Placement>> {
 }
 
 async function planDeletion(survey: Survey, name: string): Promise<Step[]> {
-  if (!(await placements(survey)).has(name)) return []
+  if (!(await existingGroups(survey)).has(name)) return []
   const loss = 'it drops the offsets, retries and dead letters of the group'
   const run = (): Promise<void> => survey.admin.groups.delete(name, { ...survey.where, offsets: true })
   return [{ change: { action: 'delete', kind: 'group', name, settings: [], loss }, run }]
@@ -85,10 +85,10 @@ async function planDeletion(survey: Survey, name: string): Promise<Step[]> {
 
 export async function describeGroups(survey: Survey): Promise<Declared<GroupDeclaration>> {
   const masters = await survey.masters()
-  const own = [...(await placements(survey))].filter(([name]) => isGroupOfUser(name))
+  const own = [...(await existingGroups(survey))].filter(([name]) => isGroupOfUser(name))
   return Object.fromEntries(
-    own.map(([name, placement]) => {
-      const settings = describePlaced(placement, masters)
+    own.map(([name, byBroker]) => {
+      const settings = describePerBroker(byBroker, masters)
       const consumeMessageOrderly = settings['liteParent'] !== undefined
       return [
         name,

@@ -8,7 +8,7 @@ import { isBrokerAttribute } from '../topics/topic-attributes.js'
 import type { TopicConfig, TopicSettings } from '../topics/topic-settings.js'
 import { SETTING_ATTRIBUTES, TOPIC_DEFAULTS, checkTopicSettings, wantedConfig } from '../topics/topic-settings.js'
 import { type Path, checkAt, mistake, pathText } from './paths.js'
-import { type Placement, describePlaced, planPlaced, readPlacements } from './placement.js'
+import { type SettingsByBroker, describePerBroker, planPerBroker, readPerBroker } from './per-broker.js'
 import { type Entry, type Step, type Survey, mapInTurns, unlessNotFound, withoutDefaults } from './section.js'
 import { type Fields, checkType, entriesAt, fieldsAt, isAbsent } from './shape.js'
 import type { ChangedSetting, Declared, TopicDeclaration } from './types.js'
@@ -63,14 +63,14 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
   }
   const attributeWarnings = async (survey: Survey): Promise<string[]> => {
     if (ofBroker.length === 0) return []
-    const present = [...(await placementOf(survey, name)).values()]
+    const present = [...(await settingsByBrokerOf(survey, name)).values()]
     if (present.length === 0) return []
     const differing = ofBroker.filter(setting => present.every(each => (each[setting] ?? null) !== wanted[setting]))
     return differing.map(setting => `${pathText([...path, setting])}: ${SET_BY_BROKER}`)
   }
   const plan = async (survey: Survey): Promise<Step[]> => {
-    const [{ topics }, { signal }, present] = [survey.admin, survey.where, await placementOf(survey, name)]
-    return planPlaced(
+    const [{ topics }, { signal }, present] = [survey.admin, survey.where, await settingsByBrokerOf(survey, name)]
+    return planPerBroker(
       survey,
       {
         kind: 'topic',
@@ -164,17 +164,17 @@ function flatten({ topic: _topic, topicSysFlag: _flag, attributes, ...settings }
 }
 
 /** It asks for this topic alone, because a team may have no right to list all. */
-async function placementOf(survey: Survey, topic: string): Promise<Placement> {
-  const placement = new Map<string, Fields>()
+async function settingsByBrokerOf(survey: Survey, topic: string): Promise<SettingsByBroker> {
+  const byBroker = new Map<string, Fields>()
   for (const broker of await survey.masters()) {
     const config = await unlessNotFound(survey.admin.topics.config(topic, broker, survey.where))
-    if (config !== undefined) placement.set(broker, flatten(config))
+    if (config !== undefined) byBroker.set(broker, flatten(config))
   }
-  return placement
+  return byBroker
 }
 
 async function planDeletion(survey: Survey, name: string): Promise<Step[]> {
-  const brokers = [...(await placementOf(survey, name)).keys()]
+  const brokers = [...(await settingsByBrokerOf(survey, name)).keys()]
   if (brokers.length === 0) return []
   const loss =
     dropping(await countStored(survey, name, brokers)) ?? 'it drops the messages that are still delayed, if any'
@@ -234,17 +234,17 @@ function dropping(count: number, bound = ''): string | undefined {
 export async function describeTopics(survey: Survey): Promise<Declared<TopicDeclaration>> {
   const { topics } = survey.admin
   const names = new Set(await topics.list(survey.where))
-  const placements = await readPlacements(survey, async function* (broker) {
+  const existing = await readPerBroker(survey, async function* (broker) {
     for await (const config of topics.configs(broker, survey.where)) {
       const keepsLetters = config.topic.startsWith(DEAD_LETTER_PREFIX) && config.retentionMs !== undefined
       if (names.has(config.topic) || keepsLetters) yield [config.topic, flatten(config)]
     }
   })
   const masters = await survey.masters()
-  const described = await mapInTurns([...placements], async ([name, placement]) => {
+  const described = await mapInTurns([...existing], async ([name, byBroker]) => {
     const route = await unlessNotFound(topics.route(name, survey.where))
     if (route === undefined || route.logicalQueues !== undefined) return []
-    const { readQueueNums, writeQueueNums, ...others } = settingsOf(describePlaced(placement, masters))
+    const { readQueueNums, writeQueueNums, ...others } = settingsOf(describePerBroker(byBroker, masters))
     const queues = readQueueNums === writeQueueNums ? { queues: readQueueNums } : { readQueueNums, writeQueueNums }
     return [[name, { ...withoutDefaults(queues, {}), ...withoutDefaults(others, TOPIC_DEFAULTS) }] as const]
   })

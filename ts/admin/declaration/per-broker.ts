@@ -8,10 +8,10 @@ import type { Fields } from './shape.js'
 import type { ChangedSetting } from './types.js'
 
 /** The settings of a topic or group by broker, without the brokers that lack it. */
-export type Placement = ReadonlyMap<string, Fields>
+export type SettingsByBroker = ReadonlyMap<string, Fields>
 
 /** A declared topic or group, and the calls for it. */
-export interface Placed {
+export interface PerBrokerEntry {
   readonly kind: 'topic' | 'group'
   readonly name: string
   readonly path: Path
@@ -26,10 +26,10 @@ export interface Placed {
 }
 
 /** Updates it where it differs, and creates it where it is missing. */
-export async function planPlaced(survey: Survey, placed: Placed, present: Placement): Promise<Step[]> {
-  const { kind, name, path, wanted } = placed
+export async function planPerBroker(survey: Survey, entry: PerBrokerEntry, present: SettingsByBroker): Promise<Step[]> {
+  const { kind, name, path, wanted } = entry
   const masters = await survey.masters()
-  const targets = [...new Set(placed.brokers ?? masters)]
+  const targets = [...new Set(entry.brokers ?? masters)]
   const unknown = targets.find(broker => !masters.includes(broker))
   if (unknown !== undefined || targets.length === 0)
     throw mistake([...path, 'brokers'], `it must name some of the cluster's masters, which are ${masters.join(', ')}`)
@@ -45,13 +45,13 @@ export async function planPlaced(survey: Survey, placed: Placed, present: Placem
   }
   const steps: Step[] = []
   for (const { settings, brokers } of updates.values()) {
-    await placed.check({ ...present.get(brokers[0]!), ...wanted }, settings, true)
-    const loss = await placed.lossBy?.(settings, brokers)
-    const widens = placed.wideningBy?.(settings)
+    await entry.check({ ...present.get(brokers[0]!), ...wanted }, settings, true)
+    const loss = await entry.lossBy?.(settings, brokers)
+    const widens = entry.wideningBy?.(settings)
     const marks = { ...(loss !== undefined && { loss }), ...(widens !== undefined && { widens }) }
     steps.push({
       change: { action: 'update', kind, name, settings, ...only(brokers), ...marks },
-      run: () => placed.update(Object.fromEntries(settings.map(each => [each.name, each.to ?? null])), brokers)
+      run: () => entry.update(Object.fromEntries(settings.map(each => [each.name, each.to ?? null])), brokers)
     })
   }
   const missing = targets.filter(broker => !present.has(broker))
@@ -59,10 +59,10 @@ export async function planPlaced(survey: Survey, placed: Placed, present: Placem
     // A further broker gets the settings that the declaration leaves open from one that has them.
     const [model] = present.values()
     const initial = Object.entries({ ...model, ...wanted }).filter(([, value]) => value !== null)
-    await placed.check(Object.fromEntries(initial), differences({}, wanted), false)
+    await entry.check(Object.fromEntries(initial), differences({}, wanted), false)
     steps.push({
       change: { action: 'create', kind, name, settings: differences({}, wanted), ...only(missing) },
-      run: () => placed.create(Object.fromEntries(initial), missing)
+      run: () => entry.create(Object.fromEntries(initial), missing)
     })
   }
   return steps
@@ -91,10 +91,10 @@ async function groupsBeside({ admin, where }: Survey, { brokerName, address }: B
 }
 
 /** Groups the settings of each master by name, in the order of the names. */
-export async function readPlacements(
+export async function readPerBroker(
   survey: Survey,
   read: (broker: string) => AsyncIterable<readonly [name: string, settings: Fields]>
-): Promise<Map<string, Placement>> {
+): Promise<Map<string, SettingsByBroker>> {
   const all = new Map<string, Map<string, Fields>>()
   for (const broker of await survey.masters()) {
     for await (const [name, settings] of read(broker))
@@ -104,10 +104,10 @@ export async function readPlacements(
 }
 
 /** The settings on which its brokers agree, so that applying them changes nothing, and the brokers unless it is on all. */
-export function describePlaced(placement: Placement, masters: readonly string[]): Fields {
-  const [first, ...others] = placement.values()
+export function describePerBroker(byBroker: SettingsByBroker, masters: readonly string[]): Fields {
+  const [first, ...others] = byBroker.values()
   const common = Object.entries(first!).filter(([name, value]) =>
     others.every(other => isDeepStrictEqual(other[name], value))
   )
-  return { ...Object.fromEntries(common), ...(placement.size < masters.length && { brokers: [...placement.keys()] }) }
+  return { ...Object.fromEntries(common), ...(byBroker.size < masters.length && { brokers: [...byBroker.keys()] }) }
 }
