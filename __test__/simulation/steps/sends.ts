@@ -125,13 +125,13 @@ export function checkOrder(
   for (const message of messages) {
     const [key, { position }] = [keyOf(message), message]
     if (key === undefined || position === undefined) continue
-    const lane = `${key} ${position.brokerName} ${position.queueId}`
-    if (!earlier.has(lane)) earlier.set(lane, [])
-    const overtaken = earlier.get(lane)!.filter(each => each.position!.offset > position.offset)
+    const keyInQueue = `${key} ${position.brokerName} ${position.queueId}`
+    if (!earlier.has(keyInQueue)) earlier.set(keyInQueue, [])
+    const overtaken = earlier.get(keyInQueue)!.filter(each => each.position!.offset > position.offset)
     if (!overtaken.every(isRetriedTooLate)) throw new Violation('order', `${message} overtook an earlier send`)
     // The audit looks for its first copy.
     message.follows = overtaken.at(-1)
-    earlier.get(lane)!.push(message)
+    earlier.get(keyInQueue)!.push(message)
   }
 }
 

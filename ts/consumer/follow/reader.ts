@@ -14,8 +14,8 @@ import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import type { Follower } from './followers.js'
 import { Followers } from './followers.js'
-import type { Beginning, Stream } from './lane.js'
-import { FollowLane } from './lane.js'
+import type { Beginning, Stream } from './followed-queue.js'
+import { FollowedQueue } from './followed-queue.js'
 
 /** A message from `follow()`. */
 export type FollowedMessage = MessageExt & {
@@ -37,7 +37,7 @@ const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
 
 interface Turn {
-  readonly lane: FollowLane
+  readonly queue: FollowedQueue
   readonly pause: Backoff
   hasFailed: boolean
   isRouted: boolean
@@ -47,7 +47,10 @@ interface Turn {
   timer: NodeJS.Timeout | undefined
 }
 
-/** One loop over `follow()`. It merges its lanes by store time, and fetches only while the application waits for a message. */
+/**
+ * One loop over `follow()`. It merges its queues by store time, and fetches only while the application waits for a
+ * message.
+ */
 export class FollowReader implements Follower, AbortListener {
   readonly #following: Following
   readonly #followers: Followers
@@ -55,7 +58,7 @@ export class FollowReader implements Follower, AbortListener {
   readonly #stream: Stream
   readonly #turns = new Map<string, Turn>()
   /** A turn is in one of these two, unless it has a request in flight or pauses. */
-  readonly #buffered = new Heap<Turn>((a, b) => a.lane.head!.storeTimestamp < b.lane.head!.storeTimestamp)
+  readonly #buffered = new Heap<Turn>((a, b) => a.queue.head!.storeTimestamp < b.queue.head!.storeTimestamp)
   readonly #idle = new Set<Turn>()
   /** Those whose request the next message waits for, and those that have never had a response. */
   readonly #awaited = new Set<Turn>()
@@ -145,7 +148,7 @@ export class FollowReader implements Follower, AbortListener {
   }
 
   #take(turn: Turn): FollowedMessage {
-    const [message, { cursor }] = [turn.lane.take(), this.#stream]
+    const [message, { cursor }] = [turn.queue.take(), this.#stream]
     this.#resume(turn)
     // Brokers search by their own clock, which only a message tells. This errs on the early side.
     if (this.#beganMs !== undefined && cursor.sinceMs !== 0)
@@ -157,7 +160,7 @@ export class FollowReader implements Follower, AbortListener {
 
   #add(mq: MessageQueue): Turn {
     const turn = {
-      lane: new FollowLane(this.#stream, mq, this.#beginning),
+      queue: new FollowedQueue(this.#stream, mq, this.#beginning),
       pause: new Backoff(MIN_PAUSE_MS, MAX_PAUSE_MS),
       hasFailed: false,
       isRouted: true,
@@ -174,21 +177,22 @@ export class FollowReader implements Follower, AbortListener {
   #fetchIdle(): void {
     const oldestAt = this.#stream.liteTopic === undefined ? 0 : (this.#buffered.first?.respondedAt ?? 0)
     for (const turn of this.#idle) {
-      // A lane that was at its end after the oldest buffered message arrived has no earlier one.
+      // A queue that was at its end after the oldest buffered message arrived has no earlier one.
       if (turn.isRouted && this.#idle.delete(turn))
-        void this.#fetch(turn, turn.lane.isAtEnd && turn.requestedAt >= oldestAt)
+        void this.#fetch(turn, turn.queue.isAtEnd && turn.requestedAt >= oldestAt)
     }
   }
 
   async #fetch(turn: Turn, holds: boolean): Promise<void> {
-    const { lane, pause } = turn
+    const { queue, pause } = turn
     const { topic, liteTopic, instance } = this.#stream
     const { routes, reads } = instance
-    const brokerName = routes.brokerNameOf(lane.mq)
-    const broker = routes.get(lane.mq.topic)?.brokerDatas.find(data => data.brokerName === brokerName)
+    const brokerName = routes.brokerNameOf(queue.mq)
+    const broker = routes.get(queue.mq.topic)?.brokerDatas.find(data => data.brokerName === brokerName)
     const address = broker?.brokerAddrs.get(MASTER_ID)
-    // Only a lite topic has one order across its lanes, and a cursor needs all positions. A broker that is down must not hold up the others.
-    if (!holds && !turn.hasFailed && (liteTopic !== undefined || lane.position === undefined)) this.#awaited.add(turn)
+    // Only a lite topic has one order across its queues, and a cursor needs all positions. A broker that is down must
+    // not hold up the others.
+    if (!holds && !turn.hasFailed && (liteTopic !== undefined || queue.position === undefined)) this.#awaited.add(turn)
     turn.requestedAt = this.#responses
     let pauses = true
     try {
@@ -196,16 +200,16 @@ export class FollowReader implements Follower, AbortListener {
         throw new RouteError(`broker ${brokerName} of topic ${topic} has no master; waiting for one`, { outage: true })
       }
       const startMs = timers.now()
-      await lane.fetch({ address, brokerName, mq: lane.mq, liteTopic }, holds)
+      await queue.fetch({ address, brokerName, mq: queue.mq, liteTopic }, holds)
       turn.respondedAt = ++this.#responses
       turn.hasFailed = false
       if (this.#unheard.delete(turn) && this.#unheard.size === 0) this.#stream.cursor.markComplete()
       this.#followers.responded(address)
       const isPolled = liteTopic !== undefined && reads.isPullOnly(address)
-      pauses = holds && lane.head === undefined && lane.isAtEnd && (isPolled || timers.now() - startMs < MIN_PAUSE_MS)
+      pauses = holds && queue.head === undefined && queue.isAtEnd && (isPolled || timers.now() - startMs < MIN_PAUSE_MS)
     } catch (error) {
       turn.hasFailed = true
-      lane.interrupted()
+      queue.interrupted()
       // The failure of a closed reader is that of its connection being closed.
       if (this.#closing === undefined) this.#failed(error, address)
     }
@@ -216,13 +220,13 @@ export class FollowReader implements Follower, AbortListener {
       pause.grow()
       this.#wake?.()
     } else {
-      if (lane.head !== undefined || holds) pause.reset()
+      if (queue.head !== undefined || holds) pause.reset()
       this.#resume(turn)
     }
   }
 
   #resume(turn: Turn): void {
-    if (turn.lane.head === undefined) this.#idle.add(turn)
+    if (turn.queue.head === undefined) this.#idle.add(turn)
     else this.#buffered.push(turn)
     this.#wake?.()
   }

@@ -13,7 +13,7 @@ import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
 import { retryDelays } from './delay-levels.js'
 import { watchEnabled } from './enabled-watch.js'
-import type { LaneServiceOptions } from './lane-service.js'
+import type { SequenceServiceOptions } from './sequence-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
 import type { QueueContext } from './observed.js'
@@ -58,11 +58,11 @@ export function concurrentOptions(member: GroupMember, setup: ListenerSetup): Co
   }
 }
 
-export function laneOptions(
+export function sequenceOptions(
   member: GroupMember,
   setup: CallSetup,
   statuses: ListenerStatuses
-): LaneServiceOptions<QueueContext> {
+): SequenceServiceOptions<QueueContext> {
   return {
     ...serviceOptions(member, setup, statuses),
     failureOf: (message, error) => failureOf(member, message, error),
@@ -73,7 +73,7 @@ export function laneOptions(
 function orderlyService(member: GroupMember, setup: ListenerSetup): ConsumeOrderlyService {
   const { listeners, ordering, config } = setup
   return new ConsumeOrderlyService({
-    ...laneOptions(member, setup, ORDERLY_STATUSES),
+    ...sequenceOptions(member, setup, ORDERLY_STATUSES),
     keyOf: ordering === 'key' ? listeners.keyOf : undefined,
     hasKeyFunctions: () => listeners.hasKeyFunctions,
     suspendMs: ([message]) => backoffOf(config.retry, message!, member.report) ?? config.suspendCurrentQueueTimeMillis,

@@ -5,9 +5,9 @@ import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { timeoutOf } from '../listener/call-signals.js'
 import { queueOf } from '../listener/consume-directly.js'
 import type { CallSetup } from '../listener/kinds.js'
-import { laneOptions } from '../listener/kinds.js'
-import { LaneService } from '../listener/lane-service.js'
-import type { OrderlyLane } from '../listener/lane.js'
+import { sequenceOptions } from '../listener/kinds.js'
+import { SequenceService } from '../listener/sequence-service.js'
+import type { Sequence } from '../listener/sequence.js'
 import { CONCURRENT_STATUSES } from '../listener/results.js'
 import { statusError } from '../listener/types.js'
 import type { GroupMember } from '../member/group-member.js'
@@ -24,10 +24,10 @@ import { HeldName } from './held-name.js'
 type Context = Required<LiteTopicContext>
 
 /**
- * Runs the listener, with a lane for each lite topic. Retries wait here with their leases renewed, because a redelivery by the broker
- * would bring back the whole batch.
+ * Runs the listener, with a sequence for each lite topic. Retries wait here with their leases renewed, because a
+ * redelivery by the broker would bring back the whole batch.
  */
-export class LiteService extends LaneService<Context> implements Arrivals {
+export class LiteService extends SequenceService<Context> implements Arrivals {
   readonly leases: Leases
   /** The memory that the messages of all its lite topics take. */
   heldBytes = 0
@@ -39,7 +39,7 @@ export class LiteService extends LaneService<Context> implements Arrivals {
   readonly #suspensions = new WeakMap<Context, number>()
 
   constructor(member: GroupMember, setup: CallSetup, onCapacity: () => void) {
-    const options = laneOptions(member, setup, CONCURRENT_STATUSES)
+    const options = sequenceOptions(member, setup, CONCURRENT_STATUSES)
     const faults = new WeakMap<MessageExt, Error>()
     super({
       ...options,
@@ -61,7 +61,8 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     if (this.stopped) return this.leases.release(messages)
     const name = checkpoint.liteTopic!
     const [first] = this.#names.get(name)?.messages ?? []
-    // A broker that delivers a second batch has forgotten the first. A batch from another broker means that the lite topic has moved.
+    // A broker that delivers a second batch has forgotten the first. A batch from another broker means that the lite
+    // topic has moved.
     if (first?.brokerName === checkpoint.brokerName) this.drop(name)
     const held = this.#names.get(name) ?? new HeldName(this.#member, this.leases, checkpoint, timers.now())
     const wanted = messages.filter(message => {
@@ -115,22 +116,22 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     return context
   }
 
-  protected laneIdOf(message: MessageExt): string {
+  protected sequenceIdOf(message: MessageExt): string {
     return message.liteTopic!
   }
 
-  protected judge(lane: OrderlyLane, messages: readonly MessageExt[], context: Context, status: string): void {
+  protected judge(sequence: Sequence, messages: readonly MessageExt[], context: Context, status: string): void {
     const suspendMs = this.#suspensions.get(context)
     const error = status === CONCURRENT_STATUSES[0] ? this.#faults.get(messages[0]!) : statusError(status)
     if (suspendMs !== undefined) {
-      lane.rollback()
-      this.scheduleAfter(suspendMs, lane)
+      sequence.rollback()
+      this.scheduleAfter(suspendMs, sequence)
     } else if (error !== undefined) {
-      void this.retry(lane, messages, context, error)
+      void this.retry(sequence, messages, context, error)
     } else {
-      lane.processQueue.stats.consumed++
-      this.finish(lane.processQueue, lane.commit())
-      this.advance(lane)
+      sequence.processQueue.stats.consumed++
+      this.finish(sequence.processQueue, sequence.commit())
+      this.advance(sequence)
     }
   }
 
@@ -138,11 +139,11 @@ export class LiteService extends LaneService<Context> implements Arrivals {
    * In a suspect batch a crash counts against the first unacknowledged message, so the next call waits for the
    * acknowledgement.
    */
-  protected override advance(lane: OrderlyLane): void {
-    const { messages, dropped, awaitsAcks } = lane.processQueue as HeldName
-    if (messages.size === 0 && !dropped) this.#forget(lane.id!)
-    if (messages.size === 0 || !awaitsAcks) return this.schedule(lane)
-    void this.leases.finished.then(() => this.resume(lane))
+  protected override advance(sequence: Sequence): void {
+    const { messages, dropped, awaitsAcks } = sequence.processQueue as HeldName
+    if (messages.size === 0 && !dropped) this.#forget(sequence.id!)
+    if (messages.size === 0 || !awaitsAcks) return this.schedule(sequence)
+    void this.leases.finished.then(() => this.resume(sequence))
   }
 
   protected override isDoomed(message: MessageExt): boolean {

@@ -3,16 +3,16 @@ import type { HeldMessages } from '../queues/arrivals.js'
 import { Fifo } from './fifo.js'
 
 /** Messages of a queue that are consumed in order, one listener call at a time. */
-export class OrderlyLane {
+export class Sequence {
   readonly processQueue: HeldMessages
-  /** Unique among lanes; undefined for unordered messages. */
+  /** Unique among sequences; undefined for unordered messages. */
   readonly id: string | undefined
   /** Whether a call is in flight or scheduled, possibly after a delay. No other call may start meanwhile. */
   busy = false
   /** Set while it waits for a retry. */
   pause: NodeJS.Timeout | undefined
-  /** Replaces this lane, once it is free, after its queue's reader has restarted. */
-  successor: OrderlyLane | undefined
+  /** Replaces this sequence, once it is free, after its queue's reader has restarted. */
+  successor: Sequence | undefined
   readonly #waiting = new Fifo<MessageExt>()
   /** Those that were delivered and are not committed. */
   #taken: MessageExt[] = []

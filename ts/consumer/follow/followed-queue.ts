@@ -25,7 +25,7 @@ const GAP_MS = 2_000
 /** How much too early `brokerTimeAt` can be because clocks count whole milliseconds. */
 const ROUNDING_MS = 3
 
-/** What the lanes of a reader share. */
+/** What the queues of a reader share. */
 export interface Stream {
   /** Without the namespace. */
   readonly topic: string
@@ -51,8 +51,10 @@ interface Mark extends Position {
   readonly after?: number | undefined
 }
 
-/** Reads one queue, or a lite topic on one broker, a batch at a time. Its position moves only as its messages are taken. */
-export class FollowLane {
+/**
+ * Reads one queue, or a lite topic on one broker, a batch at a time. Its position moves only as its messages are taken.
+ */
+export class FollowedQueue {
   readonly mq: MessageQueue
   /** Whether the last response reached the end. */
   isAtEnd = false
@@ -146,7 +148,10 @@ export class FollowLane {
     }
   }
 
-  /** An offset alone would also be valid in a recreated topic, so this reads the message before it, unless that is `last`. */
+  /**
+   * An offset alone would also be valid in a recreated topic, so this reads the message before it, unless that is
+   * `last`.
+   */
   async #markAt(source: Source, offset: number, min: number, last?: MessageExt): Promise<Mark> {
     const precedes = (message: MessageExt): boolean => this.#offsetOf(message) === offset - 1
     if (last !== undefined && precedes(last)) return this.#markAfter(last)
@@ -185,7 +190,9 @@ export class FollowLane {
     return max
   }
 
-  /** Reads the last message again. If another one has its offset, the lite topic has expired or the topic was recreated. */
+  /**
+   * Reads the last message again. If another one has its offset, the lite topic has expired or the topic was recreated.
+   */
   async #check(source: Source): Promise<void> {
     const { offset = 0, timeMs = 0 } = this.position ?? {}
     if (timeMs === 0 || offset === 0) return
