@@ -13,7 +13,7 @@ import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
 import { retryDelays } from './delay-levels.js'
 import { watchEnabled } from './enabled-watch.js'
-import type { SequenceServiceOptions } from './sequence-service.js'
+import type { SerialServiceOptions } from './serial-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
 import type { QueueContext } from './observed.js'
@@ -58,11 +58,11 @@ export function concurrentOptions(member: GroupMember, setup: ListenerSetup): Co
   }
 }
 
-export function sequenceOptions(
+export function serialOptions(
   member: GroupMember,
   setup: CallSetup,
   statuses: ListenerStatuses
-): SequenceServiceOptions<QueueContext> {
+): SerialServiceOptions<QueueContext> {
   return {
     ...serviceOptions(member, setup, statuses),
     failureOf: (message, error) => failureOf(member, message, error),
@@ -73,7 +73,7 @@ export function sequenceOptions(
 function orderlyService(member: GroupMember, setup: ListenerSetup): ConsumeOrderlyService {
   const { listeners, ordering, config } = setup
   return new ConsumeOrderlyService({
-    ...sequenceOptions(member, setup, ORDERLY_STATUSES),
+    ...serialOptions(member, setup, ORDERLY_STATUSES),
     keyOf: ordering === 'key' ? listeners.keyOf : undefined,
     hasKeyFunctions: () => listeners.hasKeyFunctions,
     suspendMs: ([message]) => backoffOf(config.retry, message!, member.report) ?? config.suspendCurrentQueueTimeMillis,

@@ -5,9 +5,9 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
-import type { SequenceServiceOptions } from './sequence-service.js'
-import { SequenceService } from './sequence-service.js'
-import type { Sequence } from './sequence.js'
+import type { SerialServiceOptions } from './serial-service.js'
+import { SerialService } from './serial-service.js'
+import type { SerialQueue } from './serial-queue.js'
 import type { KeyOf } from './listeners.js'
 import { ConsumeOrderlyContext, ConsumeOrderlyStatus } from './orderly-types.js'
 import { statusError } from './types.js'
@@ -25,7 +25,7 @@ const DIRECTLY = {
 } as const
 
 /** What an orderly service needs of its consumer. */
-export interface OrderlyServiceOptions extends SequenceServiceOptions<ConsumeOrderlyContext> {
+export interface OrderlyServiceOptions extends SerialServiceOptions<ConsumeOrderlyContext> {
   /**
    * Messages with the same key are consumed in order, and those without one in none. Undefined orders the whole queue.
    */
@@ -37,10 +37,10 @@ export interface OrderlyServiceOptions extends SequenceServiceOptions<ConsumeOrd
 }
 
 /**
- * Has a sequence for each queue, or for each key in it (`impl/consumer/ConsumeMessageOrderlyService.java`, which orders
- * by queue only). The offset of a queue never passes an unfinished message.
+ * Has a serial queue for each queue, or for each key in it (`impl/consumer/ConsumeMessageOrderlyService.java`, which
+ * orders by queue only). The offset of a queue never passes an unfinished message.
  */
-export class ConsumeOrderlyService extends SequenceService<ConsumeOrderlyContext> implements Arrivals {
+export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> implements Arrivals {
   readonly #options: OrderlyServiceOptions
 
   constructor(options: OrderlyServiceOptions) {
@@ -61,7 +61,7 @@ export class ConsumeOrderlyService extends SequenceService<ConsumeOrderlyContext
     return new ConsumeOrderlyContext(mq, this.inFlight.signal)
   }
 
-  protected sequenceIdOf(message: MessageExt, { messageQueue, userQueue }: HeldMessages): string | undefined {
+  protected serialQueueIdOf(message: MessageExt, { messageQueue, userQueue }: HeldMessages): string | undefined {
     const { keyOf, report } = this.#options
     if (keyOf === undefined) return messageQueue.key
     try {
@@ -70,29 +70,29 @@ export class ConsumeOrderlyService extends SequenceService<ConsumeOrderlyContext
     } catch (error) {
       const doing = `finding the ordering key of a message (${userQueue.toString()})`
       report(toError(error), doing, failedMessage([message]))
-      // Messages whose key function throws share one sequence, so they stay in order.
+      // Messages whose key function throws share one serial queue, so they stay in order.
       return messageQueue.key
     }
   }
 
   /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT or ROLLBACK is a SUCCESS. */
   protected judge(
-    sequence: Sequence,
+    serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: ConsumeOrderlyContext,
     status: string
   ): void {
-    const { processQueue } = sequence
+    const { processQueue } = serialQueue
     const { autoCommit } = context
     if (status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT) {
-      void this.retry(sequence, messages, context, statusError(status))
+      void this.retry(serialQueue, messages, context, statusError(status))
     } else if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
-      sequence.rollback()
-      this.scheduleAfter(this.pauseOf(context, messages), sequence)
+      serialQueue.rollback()
+      this.scheduleAfter(this.pauseOf(context, messages), serialQueue)
     } else {
       processQueue.stats.consumed += messages.length
-      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.finish(processQueue, sequence.commit())
-      this.advance(sequence)
+      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.finish(processQueue, serialQueue.commit())
+      this.advance(serialQueue)
     }
   }
 

@@ -5,9 +5,9 @@ import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { timeoutOf } from '../listener/call-signals.js'
 import { queueOf } from '../listener/consume-directly.js'
 import type { CallSetup } from '../listener/kinds.js'
-import { sequenceOptions } from '../listener/kinds.js'
-import { SequenceService } from '../listener/sequence-service.js'
-import type { Sequence } from '../listener/sequence.js'
+import { serialOptions } from '../listener/kinds.js'
+import { SerialService } from '../listener/serial-service.js'
+import type { SerialQueue } from '../listener/serial-queue.js'
 import { CONCURRENT_STATUSES } from '../listener/results.js'
 import { statusError } from '../listener/types.js'
 import type { GroupMember } from '../member/group-member.js'
@@ -24,10 +24,10 @@ import { HeldName } from './held-name.js'
 type Context = Required<LiteTopicContext>
 
 /**
- * Runs the listener, with a sequence for each lite topic. Retries wait here with their leases renewed, because a
+ * Runs the listener, with a serial queue for each lite topic. Retries wait here with their leases renewed, because a
  * redelivery by the broker would bring back the whole batch.
  */
-export class LiteService extends SequenceService<Context> implements Arrivals {
+export class LiteService extends SerialService<Context> implements Arrivals {
   readonly leases: Leases
   /** The memory that the messages of all its lite topics take. */
   heldBytes = 0
@@ -39,7 +39,7 @@ export class LiteService extends SequenceService<Context> implements Arrivals {
   readonly #suspensions = new WeakMap<Context, number>()
 
   constructor(member: GroupMember, setup: CallSetup, onCapacity: () => void) {
-    const options = sequenceOptions(member, setup, CONCURRENT_STATUSES)
+    const options = serialOptions(member, setup, CONCURRENT_STATUSES)
     const faults = new WeakMap<MessageExt, Error>()
     super({
       ...options,
@@ -116,22 +116,22 @@ export class LiteService extends SequenceService<Context> implements Arrivals {
     return context
   }
 
-  protected sequenceIdOf(message: MessageExt): string {
+  protected serialQueueIdOf(message: MessageExt): string {
     return message.liteTopic!
   }
 
-  protected judge(sequence: Sequence, messages: readonly MessageExt[], context: Context, status: string): void {
+  protected judge(serialQueue: SerialQueue, messages: readonly MessageExt[], context: Context, status: string): void {
     const suspendMs = this.#suspensions.get(context)
     const error = status === CONCURRENT_STATUSES[0] ? this.#faults.get(messages[0]!) : statusError(status)
     if (suspendMs !== undefined) {
-      sequence.rollback()
-      this.scheduleAfter(suspendMs, sequence)
+      serialQueue.rollback()
+      this.scheduleAfter(suspendMs, serialQueue)
     } else if (error !== undefined) {
-      void this.retry(sequence, messages, context, error)
+      void this.retry(serialQueue, messages, context, error)
     } else {
-      sequence.processQueue.stats.consumed++
-      this.finish(sequence.processQueue, sequence.commit())
-      this.advance(sequence)
+      serialQueue.processQueue.stats.consumed++
+      this.finish(serialQueue.processQueue, serialQueue.commit())
+      this.advance(serialQueue)
     }
   }
 
@@ -139,11 +139,11 @@ export class LiteService extends SequenceService<Context> implements Arrivals {
    * In a suspect batch a crash counts against the first unacknowledged message, so the next call waits for the
    * acknowledgement.
    */
-  protected override advance(sequence: Sequence): void {
-    const { messages, dropped, awaitsAcks } = sequence.processQueue as HeldName
-    if (messages.size === 0 && !dropped) this.#forget(sequence.id!)
-    if (messages.size === 0 || !awaitsAcks) return this.schedule(sequence)
-    void this.leases.finished.then(() => this.resume(sequence))
+  protected override advance(serialQueue: SerialQueue): void {
+    const { messages, dropped, awaitsAcks } = serialQueue.processQueue as HeldName
+    if (messages.size === 0 && !dropped) this.#forget(serialQueue.id!)
+    if (messages.size === 0 || !awaitsAcks) return this.schedule(serialQueue)
+    void this.leases.finished.then(() => this.resume(serialQueue))
   }
 
   protected override isDoomed(message: MessageExt): boolean {

@@ -2,17 +2,17 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import { Fifo } from './fifo.js'
 
-/** Messages of a queue that are consumed in order, one listener call at a time. */
-export class Sequence {
+/** The messages of one queue, ordering key or lite topic, which are consumed in order, one listener call at a time. */
+export class SerialQueue {
   readonly processQueue: HeldMessages
-  /** Unique among sequences; undefined for unordered messages. */
+  /** Unique among serial queues; undefined for unordered messages. */
   readonly id: string | undefined
   /** Whether a call is in flight or scheduled, possibly after a delay. No other call may start meanwhile. */
   busy = false
   /** Set while it waits for a retry. */
   pause: NodeJS.Timeout | undefined
-  /** Replaces this sequence, once it is free, after its queue's reader has restarted. */
-  successor: Sequence | undefined
+  /** Replaces this serial queue, once it is free, after its queue's reader has restarted. */
+  successor: SerialQueue | undefined
   readonly #waiting = new Fifo<MessageExt>()
   /** Those that were delivered and are not committed. */
   #taken: MessageExt[] = []

@@ -6,58 +6,63 @@ import { hasAttempt } from '../config/attempts.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { CallContext } from './call-signals.js'
 import { Fifo } from './fifo.js'
-import { Sequence } from './sequence.js'
+import { SerialQueue } from './serial-queue.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { ListenerWorker } from './worker.js'
 
-/** What a service with sequences needs of its consumer. */
-export interface SequenceServiceOptions<Context> extends ListenerServiceOptions<Context> {
-  /** Whether the application's code decides on the sequences. */
+/** What a service with serial queues needs of its consumer. */
+export interface SerialServiceOptions<Context> extends ListenerServiceOptions<Context> {
+  /** Whether the application's code decides on the serial queues. */
   readonly hasKeyFunctions?: () => boolean
   /** What to record with a message that failed. */
   readonly failureOf?: (message: MessageExt, error: Error) => MessageFailure | undefined
   readonly sendToDeadLetters: (message: MessageExt, failure: MessageFailure | undefined, cause: Error) => Promise<void>
 }
 
-/** Messages that wait to be put into their sequences. */
+/** Messages that wait to be put into their serial queues. */
 interface Unsorted {
   readonly messages: readonly MessageExt[]
   readonly queue: HeldMessages
-  /** Index of the first one that is in no sequence yet. */
+  /** Index of the first one that is in no serial queue yet. */
   position: number
 }
 
 /**
- * Delivers the messages of each sequence in order, one call at a time. Failed messages are retried here, and block
+ * Delivers the messages of each serial queue in order, one call at a time. Failed messages are retried here, and block
  * later ones.
  */
-export abstract class SequenceService<Context extends CallContext> extends ListenerService<Sequence, Context> {
-  readonly #options: SequenceServiceOptions<Context>
-  /** The non-empty sequences, by {@link Sequence.id}. */
-  readonly #sequences = new Map<string, Sequence>()
+export abstract class SerialService<Context extends CallContext> extends ListenerService<SerialQueue, Context> {
+  readonly #options: SerialServiceOptions<Context>
+  /** The non-empty serial queues, by {@link SerialQueue.id}. */
+  readonly #serialQueues = new Map<string, SerialQueue>()
   /** Oldest first. */
   readonly #unsorted = new Fifo<Unsorted>()
-  /** Sequences that wait for a worker. */
-  #ready: Sequence[] = []
+  /** Serial queues that wait for a worker. */
+  #ready: SerialQueue[] = []
 
-  constructor(options: SequenceServiceOptions<Context>) {
+  constructor(options: SerialServiceOptions<Context>) {
     super(options)
     this.#options = options
   }
 
   /** Undefined if the message needs no order. */
-  protected abstract sequenceIdOf(message: MessageExt, queue: HeldMessages): string | undefined
+  protected abstract serialQueueIdOf(message: MessageExt, queue: HeldMessages): string | undefined
   /** Acts on the result of a call that has not thrown. */
-  protected abstract judge(sequence: Sequence, messages: readonly MessageExt[], context: Context, status: string): void
+  protected abstract judge(
+    serialQueue: SerialQueue,
+    messages: readonly MessageExt[],
+    context: Context,
+    status: string
+  ): void
   /** How many retries a message gets. Never rejects. */
   protected abstract retryLimit(message: MessageExt): number | Promise<number>
   /** The delay before these failed messages are retried, in milliseconds. */
   protected abstract pauseOf(context: Context, messages: readonly MessageExt[]): number
 
-  /** How many more sequences could start a call right now. */
+  /** How many more serial queues could start a call right now. */
   get capacity(): number {
     return this.gate.isPaused ? 0 : Math.max(0, this.idle.length - this.#ready.length)
   }
@@ -73,22 +78,22 @@ export abstract class SequenceService<Context extends CallContext> extends Liste
   }
 
   #sort(): void {
-    while (this.#unsorted.length > 0 && this.#addToSequences(this.#unsorted.first!)) this.#unsorted.shift()
+    while (this.#unsorted.length > 0 && this.#addToSerialQueues(this.#unsorted.first!)) this.#unsorted.shift()
     if (this.#unsorted.length > 0) void ownTurn().then(() => this.#sort())
     this.work()
   }
 
   /** Returns false if the event loop needs its turn before the rest. */
-  #addToSequences(unsorted: Unsorted): boolean {
+  #addToSerialQueues(unsorted: Unsorted): boolean {
     const { messages, queue } = unsorted
     // A key function is the application's code, and may be as slow as a listener.
     const mayBeSlow = this.#options.hasKeyFunctions?.() === true
     while (unsorted.position < messages.length && !this.stopped && !queue.dropped) {
       if (mayBeSlow && mustYield()) return false
       const message = messages[unsorted.position++]!
-      const sequence = this.#sequenceOf(queue, this.sequenceIdOf(message, queue))
-      sequence.add(message)
-      if (!sequence.busy) this.schedule(sequence)
+      const serialQueue = this.#serialQueueOf(queue, this.serialQueueIdOf(message, queue))
+      serialQueue.add(message)
+      if (!serialQueue.busy) this.schedule(serialQueue)
     }
     return true
   }
@@ -98,23 +103,23 @@ export abstract class SequenceService<Context extends CallContext> extends Liste
     return super.stop(deadlineMs, signal)
   }
 
-  protected assign(worker: ListenerWorker<Sequence, Context>): boolean {
+  protected assign(worker: ListenerWorker<SerialQueue, Context>): boolean {
     const permits = this.limiter?.available() ?? this.#options.batchMaxSize
     while (this.#ready.length > 0) {
       if (permits === 0) break
-      const sequence = this.#ready.shift()!
-      const { processQueue } = sequence
+      const serialQueue = this.#ready.shift()!
+      const { processQueue } = serialQueue
       if (processQueue.dropped || processQueue.lock?.holds === false) {
-        this.#end(sequence)
+        this.#end(serialQueue)
         continue
       }
       if (!this.admits(processQueue)) {
-        this.heldBack.push(sequence)
+        this.heldBack.push(serialQueue)
         continue
       }
       this.watchTimeouts()
-      worker.source = sequence
-      worker.messages = sequence.take(Math.min(permits, this.#options.batchMaxSize))
+      worker.source = serialQueue
+      worker.messages = serialQueue.take(Math.min(permits, this.#options.batchMaxSize))
       this.limiter?.take(worker.messages.length)
       this.inFlight.began(processQueue)
       return true
@@ -122,22 +127,22 @@ export abstract class SequenceService<Context extends CallContext> extends Liste
     return false
   }
 
-  protected requeue(sequences: readonly Sequence[]): void {
-    this.#ready = [...sequences, ...this.#ready]
+  protected requeue(serialQueues: readonly SerialQueue[]): void {
+    this.#ready = [...serialQueues, ...this.#ready]
   }
 
   /** The worker asks for its next messages when this returns. */
-  ended({ source, messages }: ListenerWorker<Sequence, Context>, context: Context, result: string | Error): void {
-    const sequence = source!
+  ended({ source, messages }: ListenerWorker<SerialQueue, Context>, context: Context, result: string | Error): void {
+    const serialQueue = source!
     // If the offset was released, these messages are redelivered to the queue's next owner.
-    if (sequence.processQueue.offsetReleased) this.#end(sequence)
-    else if (typeof result === 'string') this.judge(sequence, messages, context, result)
-    else void this.retry(sequence, messages, context, result)
-    this.inFlight.ended(sequence.processQueue)
+    if (serialQueue.processQueue.offsetReleased) this.#end(serialQueue)
+    else if (typeof result === 'string') this.judge(serialQueue, messages, context, result)
+    else void this.retry(serialQueue, messages, context, result)
+    this.inFlight.ended(serialQueue.processQueue)
   }
 
-  /** The call is only reported. It keeps its sequence, or the order would break. */
-  protected timedOut(worker: ListenerWorker<Sequence, Context>, heldMs: number): Error {
+  /** The call is only reported. It keeps its serial queue, or the order would break. */
+  protected timedOut(worker: ListenerWorker<SerialQueue, Context>, heldMs: number): Error {
     const error = new ConsumeTimeoutError(worker.messages, heldMs, this.#options.timeoutMs, true)
     this.reportCall(worker, error)
     return error
@@ -156,12 +161,12 @@ export abstract class SequenceService<Context extends CallContext> extends Liste
    * Retries failed messages after a delay, and dead-letters those with no attempts left (Java's `checkReconsumeTimes`).
    */
   protected async retry(
-    sequence: Sequence,
+    serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: Context,
     error: Error
   ): Promise<void> {
-    const { processQueue } = sequence
+    const { processQueue } = serialQueue
     const isFinal = error instanceof NonRetryableError
     // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
     if (this.stopped && !isFinal) return
@@ -180,69 +185,69 @@ export abstract class SequenceService<Context extends CallContext> extends Liste
         again.push(message)
       }
     }
-    sequence.again(again, messages.length)
+    serialQueue.again(again, messages.length)
     if (dead.length > 0) this.finish(processQueue, dead)
     this.inFlight.ended(processQueue)
-    if (pauseMs === undefined) this.advance(sequence)
-    else this.scheduleAfter(pauseMs, sequence)
+    if (pauseMs === undefined) this.advance(serialQueue)
+    else this.scheduleAfter(pauseMs, serialQueue)
     this.work()
   }
 
   /** Goes on after finished messages. */
-  protected advance(sequence: Sequence): void {
-    this.schedule(sequence)
+  protected advance(serialQueue: SerialQueue): void {
+    this.schedule(serialQueue)
   }
 
-  /** Queues the sequence for a worker, if it has more messages. */
-  protected schedule(sequence: Sequence): void {
-    if (sequence.empty || sequence.processQueue.dropped) return this.#end(sequence)
-    sequence.busy = sequence.waits && !this.stopped
-    if (sequence.busy) this.#ready.push(sequence)
+  /** Lets the serial queue wait for a worker, if it has more messages. */
+  protected schedule(serialQueue: SerialQueue): void {
+    if (serialQueue.empty || serialQueue.processQueue.dropped) return this.#end(serialQueue)
+    serialQueue.busy = serialQueue.waits && !this.stopped
+    if (serialQueue.busy) this.#ready.push(serialQueue)
   }
 
-  protected scheduleAfter(pauseMs: number, sequence: Sequence): void {
-    if (sequence.processQueue.dropped) return this.#end(sequence)
-    sequence.pause = this.after(pauseMs, () => this.resume(sequence))
+  protected scheduleAfter(pauseMs: number, serialQueue: SerialQueue): void {
+    if (serialQueue.processQueue.dropped) return this.#end(serialQueue)
+    serialQueue.pause = this.after(pauseMs, () => this.resume(serialQueue))
   }
 
-  protected resume(sequence: Sequence): void {
-    sequence.pause = undefined
-    this.schedule(sequence)
+  protected resume(serialQueue: SerialQueue): void {
+    serialQueue.pause = undefined
+    this.schedule(serialQueue)
     this.work()
   }
 
   protected awaitsRetry(id: string): boolean {
-    return this.#sequences.get(id)?.pause !== undefined
+    return this.#serialQueues.get(id)?.pause !== undefined
   }
 
-  /** Closes the sequence of a dropped queue now, if it only waits for a retry. */
+  /** Closes the serial queue of a dropped queue now, if it only waits for a retry. */
   protected endPause(id: string): void {
-    const sequence = this.#sequences.get(id)
-    if (sequence?.pause === undefined) return
-    this.cancel(sequence.pause)
-    this.#end(sequence)
+    const serialQueue = this.#serialQueues.get(id)
+    if (serialQueue?.pause === undefined) return
+    this.cancel(serialQueue.pause)
+    this.#end(serialQueue)
   }
 
-  /** A restarted reader gets new sequences, which wait for the old sequences' calls in flight. */
-  #sequenceOf(queue: HeldMessages, id: string | undefined): Sequence {
-    if (id === undefined) return new Sequence(queue, undefined)
-    const known = this.#sequences.get(id)
+  /** A restarted reader gets new serial queues, which wait for the old serial queues' calls in flight. */
+  #serialQueueOf(queue: HeldMessages, id: string | undefined): SerialQueue {
+    if (id === undefined) return new SerialQueue(queue, undefined)
+    const known = this.#serialQueues.get(id)
     if (known?.processQueue === queue) return known
-    const sequence = new Sequence(queue, id)
-    this.#sequences.set(id, sequence)
+    const serialQueue = new SerialQueue(queue, id)
+    this.#serialQueues.set(id, serialQueue)
     if (known?.busy === true) {
-      sequence.busy = true
-      known.successor = sequence
+      serialQueue.busy = true
+      known.successor = serialQueue
     }
-    return sequence
+    return serialQueue
   }
 
-  /** Closes a sequence: it is empty, or its queue passes to another owner, which resumes at the stored offset. */
-  #end(sequence: Sequence): void {
-    sequence.busy = false
-    if (sequence.successor !== undefined) this.schedule(sequence.successor)
-    else if (sequence.id !== undefined && this.#sequences.get(sequence.id) === sequence)
-      this.#sequences.delete(sequence.id)
+  /** Closes a serial queue: it is empty, or its queue passes to another owner, which resumes at the stored offset. */
+  #end(serialQueue: SerialQueue): void {
+    serialQueue.busy = false
+    if (serialQueue.successor !== undefined) this.schedule(serialQueue.successor)
+    else if (serialQueue.id !== undefined && this.#serialQueues.get(serialQueue.id) === serialQueue)
+      this.#serialQueues.delete(serialQueue.id)
   }
 
   async #tryDeadLetter(message: MessageExt, failure: MessageFailure | undefined, cause: Error): Promise<boolean> {
