@@ -6,7 +6,7 @@ import { NotSupportedError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
 
-/** The first line of a state (`role/backup.rs`). */
+/** The first line of a state (`backup/source.rs`). */
 export interface Summary {
   readonly brokerName: string
   /** The id of its log. A broker of an earlier release tells neither this nor the next two. */

@@ -18,7 +18,7 @@ export const UNFINISHED_RESTORE = 'restoreUnfinished'
 export const RESTORED_SETTINGS = 'restored.conf'
 /** The folder in which `broker --secure` keeps what it generates. */
 export const SECURITY = 'security'
-/** The files in that folder that a backup has. `role/backup.rs` has the same names. */
+/** The files in that folder that a backup has. `backup/source.rs` has the same names. */
 export const GENERATED_KEYS = ['credentials.json', 'server.key', 'server.pem']
 /** The name servers of the cluster that a standby copies. */
 export const STANDBY_OF = 'standbyOf'

@@ -3,7 +3,7 @@
 //!
 //! Imports point down only:
 //!
-//! 1. `role` opens and closes the core.
+//! 1. `role` opens and closes the core, also for `backup` and for the commands in `offline`.
 //! 2. `ops` and `metrics` are what front ends call, on the parts in `context`.
 //! 3. `group` and `services` own consumer groups and background work, whose states implement `derived`.
 //! 4. `pipeline` is the write path.
@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 
 mod acks;
+pub mod backup;
 pub mod clients;
 pub mod config;
 pub mod context;
@@ -29,6 +30,7 @@ mod message;
 pub mod meta;
 pub mod metrics;
 pub mod names;
+pub mod offline;
 pub mod ops;
 pub mod persist;
 pub mod pipeline;

@@ -20,6 +20,8 @@ mod tasks;
 pub use broker::{Broker, ShutdownSummary};
 pub use cluster::own_drain::DrainReport;
 pub use cluster::site::{rejoin, take_over, unreplicated_from};
+pub use rocketmq_broker_core::backup::restore::{check_state, restore, restored_settings};
+pub use rocketmq_broker_core::backup::topic::BackedUpTopic;
 pub use rocketmq_broker_core::config::{
     BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, OwnController, Placement,
     ReplicationConfig,
@@ -27,8 +29,6 @@ pub use rocketmq_broker_core::config::{
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
 pub use rocketmq_broker_core::metrics::cluster::{ControllerState, controllers_suffice, replicas_suffice};
-pub use rocketmq_broker_core::role::backed_up_topic::BackedUpTopic;
-pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
-pub use rocketmq_broker_core::role::lite_export::export_lite_topics;
-pub use rocketmq_broker_core::role::migration::Report as MigrationReport;
-pub use rocketmq_broker_core::role::restore::{check_state, restore, restored_settings};
+pub use rocketmq_broker_core::offline::inspect::{rebuild, verify};
+pub use rocketmq_broker_core::offline::lite_export::export_lite_topics;
+pub use rocketmq_broker_core::offline::migration::Report as MigrationReport;

@@ -12,7 +12,7 @@ use crate::pipeline::writer::Writer;
 use crate::services::retention;
 
 /// The time of a restore until the store's first start, which may be days later.
-pub(super) const NOT_STARTED: i64 = i64::MAX;
+pub(crate) const NOT_STARTED: i64 = i64::MAX;
 const PAGE_OBJECTS: usize = 4_096;
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 

@@ -22,8 +22,8 @@ use crate::persist::follower::{Follower, Install};
 use crate::services::housekeeping::persist_tables;
 use crate::services::runner::start_service;
 
-pub(super) struct Driver {
-    pub(super) core: Arc<Core>,
+pub(crate) struct Driver {
+    pub(crate) core: Arc<Core>,
     pub(super) inventory: Inventory,
     /// Read-locked during each round, so that none sees a truncation or a snapshot half done.
     rounds: RwLock<()>,

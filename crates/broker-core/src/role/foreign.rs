@@ -14,9 +14,9 @@ use crate::meta::Meta;
 use crate::persist::Table;
 use crate::persist::config_file::ConfigFile;
 
-pub(super) const OFFSETS: &str = "consumerOffset.json";
-pub(super) const LIGHT_OFFSETS: &str = "lmqConsumerOffset.json";
-pub(super) const ADOPTED_OFFSETS: &str = "lmqConsumerOffset.adopted.json";
+pub(crate) const OFFSETS: &str = "consumerOffset.json";
+pub(crate) const LIGHT_OFFSETS: &str = "lmqConsumerOffset.json";
+pub(crate) const ADOPTED_OFFSETS: &str = "lmqConsumerOffset.adopted.json";
 const ALL_TABLES: &[&str] = &["topics.json", "subscriptionGroup.json", OFFSETS];
 /// The RocksDB databases under `config/`, and the files that each replaces.
 const DATABASES: [(&str, &[&str]); 5] = [
@@ -28,7 +28,7 @@ const DATABASES: [(&str, &[&str]); 5] = [
 ];
 
 /// Refuses a directory whose log, topics, groups or offsets this broker cannot read. It changes nothing.
-pub(super) fn check(fs: &dyn Fs, settings: &BrokerConfig) -> Result<(), BrokerError> {
+pub(crate) fn check(fs: &dyn Fs, settings: &BrokerConfig) -> Result<(), BrokerError> {
     let root = &*settings.store.root;
     let refuse = |cause| Err(BrokerError::ForeignDirectory { root: root.to_owned(), cause });
     // A directory that cannot be listed is reported by the store.
@@ -66,9 +66,9 @@ fn last_change_ms(fs: &dyn Fs, directory: &Path) -> Option<i64> {
 
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Offsets {
+pub(crate) struct Offsets {
     /// By `topic@group`.
-    pub(super) offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
+    pub(crate) offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     data_version: Option<Version>,
 }

@@ -1,26 +1,20 @@
-//! The core's lifecycle: open, master or slave, closed.
+//! The core's life cycle: opened, master or slave, closed. Each role has its services, and a slave copies its master.
 
 pub mod archive;
-pub mod backed_up_topic;
-pub mod backup;
 mod change;
 mod driver;
 mod expiry;
-mod foreign;
+pub(crate) mod foreign;
 pub mod fresh_copy;
 pub mod gate;
 mod indexes;
-pub mod inspect;
 mod inventory;
 mod left_over;
-pub mod lite_export;
-pub mod migration;
-mod open;
+pub(crate) mod open;
 mod parts;
 mod read_offsets;
 pub mod repair;
 mod replay;
-pub mod restore;
 mod services;
 mod single_run;
 pub mod slave;

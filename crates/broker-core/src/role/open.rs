@@ -39,7 +39,7 @@ use crate::waiters::QueueWaiters;
 use crate::waiters::throttle::Throttle;
 
 /// Blocks while the store recovers. `table_writer` is woken when a table has changed.
-pub(super) fn open_core(
+pub(crate) fn open_core(
     config: BrokerConfig,
     fs: &Arc<dyn Fs>,
     clocks: &Clocks,
@@ -209,7 +209,7 @@ fn assemble(
     Ok(driver)
 }
 
-pub(super) fn check_settings(config: &BrokerConfig) -> Result<(), BrokerError> {
+pub(crate) fn check_settings(config: &BrokerConfig) -> Result<(), BrokerError> {
     let named = [("brokerName", &config.broker_name), ("brokerClusterName", &config.broker_cluster_name)];
     for (key, value) in named {
         names::validate_own(value).map_err(|remark| BrokerError::BadName { key, value: value.clone(), remark })?;

@@ -80,7 +80,7 @@ pub struct Tables {
 
 impl Tables {
     /// Reads a master's tables, without the id of its log.
-    pub(super) fn of(Core { meta, .. }: &Core) -> Self {
+    pub(crate) fn of(Core { meta, .. }: &Core) -> Self {
         Self {
             position: meta.checkpoint.applied(),
             log_id: None,
@@ -98,7 +98,7 @@ impl Tables {
 }
 
 /// A master's progress for a slave that has the offsets with these digests.
-pub(super) fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
+pub(crate) fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
     let (Core { store, writer, .. }, mut progress) = (core, Progress::default());
     states(core).for_each(|(_, state)| state.share(writer, &mut progress));
     progress.leave_out_offsets(known);

@@ -12,7 +12,7 @@ use crate::services::transaction_check::Transactions;
 use crate::{deduplication, lite};
 
 /// The part with the snapshot of the lite topics.
-pub(super) const LITE_PART: &str = "liteTopics";
+pub(crate) const LITE_PART: &str = "liteTopics";
 
 /// A state with its files, whose paths are relative to the store's root.
 pub struct Listed {
@@ -24,7 +24,7 @@ pub struct Listed {
     pub index: Option<&'static str>,
     /// The part of request 906 with its snapshot.
     pub part: Option<&'static str>,
-    pub(super) of: Find,
+    pub(crate) of: Find,
 }
 
 /// `None` for a state that is switched off.
@@ -56,12 +56,12 @@ const fn state(name: &'static str, checkpoints: &'static [&'static str], of: Fin
 }
 
 /// Those that a broker has.
-pub(super) fn states(core: &Core) -> impl Iterator<Item = (&'static Listed, &dyn DerivedState)> {
+pub(crate) fn states(core: &Core) -> impl Iterator<Item = (&'static Listed, &dyn DerivedState)> {
     STATES.iter().filter_map(|listed| Some((listed, (listed.of)(core)?)))
 }
 
 /// The state whose snapshot a part is.
-pub(super) fn owner_of<'a>(core: &'a Core, part: &str) -> std::io::Result<&'a dyn Follower> {
+pub(crate) fn owner_of<'a>(core: &'a Core, part: &str) -> std::io::Result<&'a dyn Follower> {
     let owner = states(core).find(|(listed, _)| listed.part == Some(part)).and_then(|(_, state)| state.follower());
     owner.ok_or_else(|| std::io::Error::other(format!("this broker has no snapshot {part}")))
 }

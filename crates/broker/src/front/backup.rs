@@ -1,8 +1,8 @@
 //! READ_BACKUP, which Apache's broker does not have.
 
 use rocketmq_auth::AuditKind;
+use rocketmq_broker_core::backup::source::{self, LogRequest};
 use rocketmq_broker_core::role::archive::ArchiveRequest;
-use rocketmq_broker_core::role::backup::{self, LogRequest};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, field};
 
@@ -27,14 +27,14 @@ pub(super) fn read_backup(call: Call<'_>) -> Handled {
         front.audit.record(AuditKind::Change, || caller.line(String::new(), text));
     }
     match (part, user) {
-        ("state", _) => front.snapshots.page(connection, request, call.out, || backup::state(core)),
+        ("state", _) => front.snapshots.page(connection, request, call.out, || source::state(core)),
         ("log", _) => snapshots::read_store(core, request, call.out, LogRequest::serve),
         ("archive", _) => snapshots::read_store(core, request, call.out, ArchiveRequest::serve),
         ("users", Some(user)) => front
             .snapshots
             .page(connection, request, call.out, || front.access.export_file(user).map_err(std::io::Error::other)),
-        ("keys", Some(user)) => front.snapshots.page(connection, request, call.out, || backup::keys(core, user)),
-        ("complete", _) => snapshots::read_store(core, request, call.out, backup::record),
+        ("keys", Some(user)) => front.snapshots.page(connection, request, call.out, || source::keys(core, user)),
+        ("complete", _) => snapshots::read_store(core, request, call.out, source::record),
         _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
     }
 }

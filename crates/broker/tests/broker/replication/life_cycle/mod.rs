@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use probes::probe;
 use rocketmq_broker_core::meta::progress::Progress;
-use rocketmq_broker_core::role::inspect::{rebuild, verify};
+use rocketmq_broker_core::offline::inspect::{rebuild, verify};
 use rocketmq_broker_core::role::states::{Listed, STATES};
 use rocketmq_env::{Fs, OpenMode, VirtualClock};
 use rocketmq_store::{StoreConfig, StoreError};

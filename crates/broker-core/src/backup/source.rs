@@ -7,14 +7,14 @@ use rocketmq_auth::{TlsMode, User, seal_for};
 use rocketmq_codec::{Refusal, response_code};
 use serde::{Deserialize, Serialize};
 
-use super::snapshot::{Tables, progress};
-use super::states::{owner_of, states};
 use crate::context::Core;
 use crate::error::store_error;
 use crate::meta::cluster::ClusterRecord;
 use crate::meta::live_config::Update;
 use crate::meta::progress::{Digests, Progress};
 use crate::persist::Table;
+use crate::role::snapshot::{Tables, progress};
+use crate::role::states::{owner_of, states};
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Each further attempt needs the deletion of a topic within a few milliseconds.

@@ -13,12 +13,12 @@ use rocketmq_store::config_file::ConfigFile;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::foreign;
-use super::open::check_settings;
 use crate::config::file::NO_EFFECT;
 use crate::config::{BrokerConfig, BrokerConfigFile, ConfigError};
 use crate::meta::attributes::verify_topic_attribute;
 use crate::meta::static_topics::{Mappings, unserved};
+use crate::role::foreign;
+use crate::role::open::check_settings;
 
 const ENTRY_BYTES: u64 = 20;
 /// A longer list of settings is that of a running broker, which has all its defaults in it.

@@ -1,4 +1,4 @@
-//! What the state of a [backup](super::backup) says about one topic, so that its messages can be picked from the log
+//! What the state of a [backup](super::source) says about one topic, so that its messages can be picked from the log
 //! and the archive without a store.
 
 use std::path::Path;
@@ -7,11 +7,11 @@ use rocketmq_codec::body::TopicConfig;
 use rocketmq_store::copies_of;
 
 use super::restore::{Parsed, parse};
-use super::states::LITE_PART;
 use crate::error::Attempt;
 use crate::lite::starts::Starts;
 use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::lite;
+use crate::role::states::LITE_PART;
 
 /// A topic of one broker's backup.
 #[derive(Debug)]

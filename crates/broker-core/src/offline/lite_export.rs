@@ -7,10 +7,10 @@ use rocketmq_codec::json;
 use rocketmq_env::{Clock, Fs};
 use rocketmq_store::{MessageStore, StoreConfig};
 
-use super::foreign::{ADOPTED_OFFSETS, LIGHT_OFFSETS, OFFSETS, Offsets};
 use crate::event::EventSink;
 use crate::lite::export::write_queues;
 use crate::persist::config_file::ConfigFile;
+use crate::role::foreign::{ADOPTED_OFFSETS, LIGHT_OFFSETS, OFFSETS, Offsets};
 
 /// Writes the light queues and `config/lmqConsumerOffset.json`, and returns how many queues those are. `progress` receives the processed
 /// and total bytes of the log.

@@ -1,4 +1,4 @@
-//! `store verify` and `store rebuild` for a stopped broker: first the store's files, then those of every [state](super::states).
+//! `store verify` and `store rebuild` for a stopped broker: first the store's files, then those of every [state](crate::role::states).
 
 use std::sync::{Arc, mpsc};
 
@@ -6,13 +6,13 @@ use rocketmq_env::{Clock, Clocks, Fs, OverlayFs, Parker, SystemClock};
 use rocketmq_log::with_causes;
 use rocketmq_store::{EpochFile, Fault, StoreConfig, StoreError, VerifyReport};
 
-use super::open::open_core;
-use super::states::STATES;
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::event::{BrokerEvent, EventSink};
 use crate::index;
 use crate::meta::routes::RouteUpdates;
+use crate::role::open::open_core;
+use crate::role::states::STATES;
 
 /// As [`rocketmq_store::verify`]. It also reads every index, and starts a broker whose writes stay in memory.
 pub fn verify(

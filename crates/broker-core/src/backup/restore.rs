@@ -1,4 +1,4 @@
-//! Makes the store of a single broker from a [backup](super::backup), in the steps in which a new slave copies its master.
+//! Makes the store of a single broker from a [backup](super::source), in the steps in which a new slave copies its master.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
@@ -7,19 +7,19 @@ use std::sync::Arc;
 
 use rocketmq_env::{Clocks, Fs};
 
-use super::Runtime;
-use super::archive::NOT_STARTED;
-use super::backup::{State, Summary};
-use super::gate::{Gate, Verdict};
-use super::slave::Copied;
-use super::snapshot::Tables;
+use super::source::{State, Summary};
 use crate::config::BrokerConfig;
 use crate::error::Attempt;
 use crate::meta::progress::Progress;
+use crate::role::Runtime;
+use crate::role::archive::NOT_STARTED;
+use crate::role::gate::{Gate, Verdict};
+use crate::role::slave::Copied;
+use crate::role::snapshot::Tables;
 
 const MALFORMED: &str = "the backup is malformed";
 
-/// A [state](super::backup::state), taken apart.
+/// A [state](super::source::state), taken apart.
 pub(super) struct Parsed<'a> {
     summary: Summary,
     pub(super) state: State,
@@ -40,12 +40,12 @@ pub(super) fn parse<'a>(root: &Path, bytes: &'a [u8]) -> Attempt<Parsed<'a>> {
     Ok(Parsed { summary, state, config, snapshots })
 }
 
-/// Reads the tables, progress and settings of a [state](super::backup::state), as a restore does.
+/// Reads the tables, progress and settings of a [state](super::source::state), as a restore does.
 pub fn check_state(state: &[u8]) -> Attempt {
     parse(Path::new(""), state).map(drop)
 }
 
-/// The defaults of the directory that is restored from a [state](super::backup::state). They leave out the settings of
+/// The defaults of the directory that is restored from a [state](super::source::state). They leave out the settings of
 /// the cluster, which its record brings, and which could otherwise never be withdrawn.
 pub fn restored_settings(state: &[u8]) -> Attempt<BTreeMap<String, String>> {
     let Parsed { summary: Summary { mut settings, .. }, state, .. } = parse(Path::new(""), state)?;
@@ -66,11 +66,11 @@ pub fn restored_settings(state: &[u8]) -> Attempt<BTreeMap<String, String>> {
 pub fn restore(root: &Path, state: &[u8], messages: &mut dyn BufRead, fs: &Arc<dyn Fs>, clocks: &Clocks) -> Attempt {
     let Parsed { summary, state, config, snapshots: mut rest } = parse(root, state)?;
     Runtime::offline(config, fs, clocks, |runtime| {
-        let store = &runtime.core.store;
+        let store = &runtime.core().store;
         // Its settings are in force already, as those of the backup. Nodes that join later get them from the record.
-        runtime.core.meta.cluster.lock().record = state.cluster;
-        runtime.core.meta.cluster.changed();
-        runtime.core.meta.live_config.restore_updates(state.updates);
+        runtime.core().meta.cluster.lock().record = state.cluster;
+        runtime.core().meta.cluster.changed();
+        runtime.core().meta.live_config.restore_updates(state.updates);
         // The tables are newer than the whole log. Without the log's id, no former replica takes this store for its master's.
         runtime.adopt_tables(Tables { position: Some(summary.log_end), log_id: None, ..state.tables })?;
         append_log(runtime, &summary, messages)?;
@@ -107,7 +107,7 @@ fn append_log(runtime: &Runtime, summary: &Summary, messages: &mut dyn BufRead) 
         pending.drain(..appended);
         position += appended as i64;
     }
-    if runtime.core.store.max_physical_offset() != summary.log_end {
+    if runtime.core().store.max_physical_offset() != summary.log_end {
         return Err(format!("{MALFORMED}: its log does not end at {}", summary.log_end).into());
     }
     Ok(())
@@ -120,7 +120,7 @@ fn adopt_archive(runtime: &Runtime, messages: &mut dyn BufRead) -> Attempt {
         if messages.read_until(b'\n', &mut description)? == 0 {
             return Ok(());
         }
-        let mut object = runtime.core.store.receive_object(serde_json::from_slice(&description)?)?;
+        let mut object = runtime.core().store.receive_object(serde_json::from_slice(&description)?)?;
         let mut content = messages.take(object.size());
         while let bytes @ [_, ..] = content.fill_buf()? {
             object.append(bytes)?;

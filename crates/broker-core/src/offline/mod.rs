@@ -1,0 +1,5 @@
+//! Commands that work on the directory of a stopped broker.
+
+pub mod inspect;
+pub mod lite_export;
+pub mod migration;
