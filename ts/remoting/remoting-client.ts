@@ -22,7 +22,7 @@ import { RequestCode, ResponseCode } from './request-code.js'
 import { HookedSend, RPCHooks } from './rpc-hooks.js'
 import { ALL_ENTRIES } from './types.js'
 import { type SessionCredentials, credentialsVersion, revealCredentials } from './session-credentials.js'
-import { Lane, Mode, NO_TOKEN, SubmissionWriter } from './submission-writer.js'
+import { Subqueue, Mode, NO_TOKEN, SubmissionWriter } from './submission-writer.js'
 import type { ConnectionClosedEvent } from './remoting-events.js'
 import { connectionClosed, requestTracing, traceRequest } from './remoting-events.js'
 import { TlsRenewal } from './tls-renewal.js'
@@ -282,8 +282,8 @@ export class RemotingClient {
     const channel = this.#writable(address)
     const pending = new PendingPromise(code, what, signal, () => this.withdraw(address, token, ALL_ENTRIES))
     const token = this.#register(pending)
-    const lane = options.isBehindSends === true ? Lane.BehindSends : Lane.BeforeSends
-    channel.writer.invoke(token, timeoutMs, modeOf(options), lane, this.#withCommon(request))
+    const subqueue = options.isBehindSends === true ? Subqueue.BehindSends : Subqueue.BeforeSends
+    channel.writer.invoke(token, timeoutMs, modeOf(options), subqueue, this.#withCommon(request))
     this.#submitSoon(channel)
     this.#tunnelAdvice?.requested(address, code)
     const response = await pending.promise
@@ -294,17 +294,17 @@ export class RemotingClient {
   /** Sends a one-way request. A waiter learns whether the socket has taken it, possibly at once. */
   invokeOneway(address: string, request: RemotingRequest, waiter?: RequestWaiter, template?: SendTemplate): void {
     const complete = this.#withCommon(this.#hooks?.before(address, request) ?? request)
-    const lane = template ?? Lane.BeforeSends
+    const subqueue = template ?? Subqueue.BeforeSends
     const channel = this.#writable(address)
     const { writer } = channel
     if (waiter === undefined) {
-      writer.invoke(NO_TOKEN, 0, Mode.Oneway, lane, complete)
+      writer.invoke(NO_TOKEN, 0, Mode.Oneway, subqueue, complete)
       this.#submitSoon(channel)
       return
     }
     this.#submitWritten(channel)
     const token = this.#register(waiter)
-    writer.invoke(token, 0, Mode.Oneway, lane, complete)
+    writer.invoke(token, 0, Mode.Oneway, subqueue, complete)
     const record = writer.bytes.subarray(0, writer.used)
     const isWritten = this.#callNative(channel.index, native => native.submitOneway(channel.index, record))
     writer.reset()

@@ -3,8 +3,8 @@ import type { ExtField, RemotingRequest, RemotingResponse, SendTemplate } from '
 /** The token of a one-way request that nobody waits for. */
 export const NO_TOKEN = 0xffffffff
 
-/** Where a request waits that is no send. Sends have the lane of their template. */
-export const enum Lane {
+/** Where a request waits that is no send. Sends have the subqueue of their template. */
+export const enum Subqueue {
   BeforeSends = -1,
   BehindSends = -2
 }
@@ -68,11 +68,11 @@ export class SubmissionWriter {
     token: number,
     timeoutMs: number,
     mode: Mode,
-    lane: Lane | SendTemplate,
+    subqueue: Subqueue | SendTemplate,
     { code, extFields, body = EMPTY, remark = '' }: RemotingRequest
   ): void {
     const start = this.#begin(Kind.Invoke, token, timeoutMs)
-    this.#int32(lane)
+    this.#int32(subqueue)
     this.#int32(mode)
     this.#int32(code)
     const counts = this.#skip(12)

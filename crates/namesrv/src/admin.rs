@@ -28,12 +28,12 @@ const FIXED_SETTINGS: &str = "rocketmqHome= productEnvName=center clusterTest=fa
 impl NameServerService {
     pub(crate) fn put_kv_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         self.stored.put(field(request, "namespace")?, field(request, "key")?, field(request, "value")?)?;
-        self.answer_when_kept(from, request, out)
+        self.respond_when_saved(from, request, out)
     }
 
     pub(crate) fn delete_kv_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         self.stored.remove(field(request, "namespace")?, field(request, "key")?);
-        self.answer_when_kept(from, request, out)
+        self.respond_when_saved(from, request, out)
     }
 
     pub(crate) fn get_kv_config(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
@@ -87,11 +87,11 @@ impl NameServerService {
             let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::INVALID_PARAMETER };
             Refusal::new(code, error.to_string())
         })?;
-        self.answer_when_kept(from, request, out)
+        self.respond_when_saved(from, request, out)
     }
 
     /// Responds once the change is on disk, without blocking an event loop.
-    fn answer_when_kept(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+    fn respond_when_saved(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         if !self.stored.has_file() {
             return succeed_empty(request, out);
         }

@@ -16,7 +16,7 @@ use rocketmq_codec::message::sends::Entries;
 use rocketmq_codec::{SerializeType, Signer};
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
-    Channel, ChannelOptions, Channels, Lane, Limits, Submission, Terms, TlsClient, TlsClientOptions, TunnelEntries,
+    Channel, ChannelOptions, Channels, Limits, Submission, Subqueue, Terms, TlsClient, TlsClientOptions, TunnelEntries,
     Verification,
 };
 
@@ -207,7 +207,7 @@ impl NativeChannels {
     ) -> Result<()> {
         injection_point("submit");
         let timeout = Some(Duration::from_millis(timeout_ms.into()));
-        let terms = Terms { timeout, is_patient, key: Some(token), ..in_lane_of(template) };
+        let terms = Terms { timeout, is_patient, key: Some(token), ..in_subqueue_of(template) };
         let (channel, template) = (self.channel_at(channel)?, self.template_at(template)?);
         let entries = Entries::submitted(bytes).map_err(|error| invalid(&error))?;
         let request =
@@ -231,7 +231,7 @@ impl NativeChannels {
     #[napi(catch_unwind)]
     pub fn probe(&self, channel: u32, template: u32, token: u32, timeout_ms: u32) -> Result<()> {
         let timeout = Some(Duration::from_millis(timeout_ms.into()));
-        let terms = Terms { timeout, is_patient: true, ..in_lane_of(template) };
+        let terms = Terms { timeout, is_patient: true, ..in_subqueue_of(template) };
         self.channel_at(channel)?
             .submit(|submission| submission.add(self.handler.request(token, Kind::Probe), terms, &[]));
         Ok(())
@@ -241,7 +241,7 @@ impl NativeChannels {
     #[napi(catch_unwind)]
     pub fn send_oneway(&self, channel: u32, template: u32, bytes: &[u8], token: u32) -> Result<bool> {
         let request = self.handler.request(token, Kind::OnewayBatch(self.template_at(template)?));
-        Ok(self.channel_at(channel)?.submit_oneway(request, in_lane_of(template), bytes))
+        Ok(self.channel_at(channel)?.submit_oneway(request, in_subqueue_of(template), bytes))
     }
 
     /// As [`send_oneway`](Self::send_oneway), for the one request that `record` describes.
@@ -321,8 +321,8 @@ impl NativeChannels {
     }
 }
 
-fn in_lane_of(template: u32) -> Terms {
-    Terms { lane: Lane::Bulk(template), ..Terms::default() }
+fn in_subqueue_of(template: u32) -> Terms {
+    Terms { subqueue: Subqueue::Bulk(template), ..Terms::default() }
 }
 
 fn signer(credentials: &NativeCredentials) -> Arc<Signer> {

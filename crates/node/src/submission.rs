@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! every record   u32 kind | u32 record bytes | u32 token | u32 timeout ms | ...
-//! 2 INVOKE       u32 lane: a send template, another number for a lane of its own, or NONE to overtake those
+//! 2 INVOKE       u32 subqueue: a send template, another number for a subqueue of its own, or NONE to overtake those
 //!                u32 mode: 0 with a deadline, 1 patient, 2 one-way
 //!                i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body
 //!                token NONE: nobody waits until it is written
@@ -19,7 +19,7 @@ use napi::{Error, Result, Status};
 use rocketmq_codec::request_code::{
     GET_BROKER_CLUSTER_INFO, GET_ROUTEINFO_BY_TOPIC, NOTIFICATION, POP_LITE_MESSAGE, POP_MESSAGE, READ_MESSAGES,
 };
-use rocketmq_remoting::{Lane, Terms};
+use rocketmq_remoting::{Subqueue, Terms};
 
 use crate::reader::{RecordReader, cut_short};
 
@@ -54,9 +54,9 @@ impl<'a> Envelope<'a> {
             let terms = Terms { timeout, is_patient: true, is_long_poll: true, ..Terms::default() };
             return Ok(Self { token, terms, is_for_name_server: false, bytes });
         }
-        let (lane, mode, code) = (reader.u32()?, reader.u32()?, reader.i32()?);
+        let (subqueue, mode, code) = (reader.u32()?, reader.u32()?, reader.i32()?);
         let terms = Terms {
-            lane: if lane == NONE { Lane::Control } else { Lane::Bulk(lane) },
+            subqueue: if subqueue == NONE { Subqueue::Control } else { Subqueue::Bulk(subqueue) },
             timeout: if mode == MODE_ONEWAY { None } else { timeout },
             is_patient: mode == MODE_PATIENT,
             is_long_poll: matches!(code, POP_MESSAGE | POP_LITE_MESSAGE | NOTIFICATION | READ_MESSAGES),
@@ -95,7 +95,7 @@ impl<'a> Record<'a> {
         let (kind, _length, token, _timeout_ms) = (reader.u32()?, reader.u32()?, reader.u32()?, reader.u32()?);
         let record = match kind {
             INVOKE => {
-                let (_lane, is_oneway) = (reader.u32()?, reader.u32()? == MODE_ONEWAY);
+                let (_subqueue, is_oneway) = (reader.u32()?, reader.u32()? == MODE_ONEWAY);
                 let (code, remark, ext, body) = (reader.i32()?, reader.u32()?, reader.u32()?, reader.u32()?);
                 let remark = Some(reader.text(remark)?).filter(|remark| !remark.is_empty());
                 let (ext, body) = (reader.ext(ext)?, reader.bytes(body)?);

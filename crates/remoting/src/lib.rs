@@ -38,7 +38,7 @@ pub use acceptance::Acceptance;
 pub use admission::Admission;
 pub use burst::Burst;
 pub use byte_stream::ByteStream;
-pub use channel::{Channel, Frames, Lane, Submission, Terms, Ticket};
+pub use channel::{Channel, Frames, Submission, Subqueue, Terms, Ticket};
 pub use channel_handler::{Awaited, ChannelHandler, ChannelOptions, Failure, FailureKind, Timeout};
 pub use channels::Channels;
 pub use client::{Client, OwnedCommand};

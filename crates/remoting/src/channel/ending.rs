@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::queue::Queued;
-use super::terms::Lane;
+use super::terms::Subqueue;
 use super::wire::Wire;
 use super::{Channel, Phase, State};
 use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
@@ -52,7 +52,8 @@ impl<H: ChannelHandler> Channel<H> {
         }
         self.retire(&mut state, reason);
         // On the next connection, sends would overtake the retries of those before them. One-way sends have no retries.
-        let is_send = |queued: &Queued<_>| queued.timing.terms.lane != Lane::Control && queued.expects_response();
+        let is_send =
+            |queued: &Queued<_>| queued.timing.terms.subqueue != Subqueue::Control && queued.expects_response();
         self.fail_queued(&mut state, &self.not_sent(reason), is_send);
         self.advance(&mut state);
     }

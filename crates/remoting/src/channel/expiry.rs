@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::terms::{Lane, Terms, Timing};
+use super::terms::{Subqueue, Terms, Timing};
 use super::wire::{InFlight, Wire};
 use super::{Channel, Phase, State};
 use crate::channel_handler::{Awaited, ChannelHandler, Failure, Timeout};
@@ -53,11 +53,11 @@ impl<H: ChannelHandler> Channel<H> {
         due.sort_unstable_by_key(|(serial, _)| *serial);
         self.shared.pending_requests.fetch_sub(due.len(), Ordering::Relaxed);
         // A large frame that nobody waits for any more is no reason to keep a connection that shows no life.
-        let is_patient_send = |terms: Terms| terms.is_patient && terms.lane != Lane::Control;
-        if let Some((serial, _)) = due.iter().rfind(|(_, entry)| entry.timing.terms.lane != Lane::Control)
+        let is_patient_send = |terms: Terms| terms.is_patient && terms.subqueue != Subqueue::Control;
+        if let Some((serial, _)) = due.iter().rfind(|(_, entry)| entry.timing.terms.subqueue != Subqueue::Control)
             && unconfirmed_oneway.is_none()
             && !requests.values().any(|entry| is_patient_send(entry.timing.terms))
-            && requests.iter().all(|(other, entry)| other > serial || entry.timing.terms.lane == Lane::Control)
+            && requests.iter().all(|(other, entry)| other > serial || entry.timing.terms.subqueue == Subqueue::Control)
         {
             progress.end_stretches(*serial);
         }

@@ -26,7 +26,7 @@ pub use self::frames::Frames;
 use self::queue::Queue;
 pub use self::queue::Ticket;
 pub use self::submission::Submission;
-pub use self::terms::{Lane, Terms};
+pub use self::terms::{Subqueue, Terms};
 use self::wire::Wire;
 use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
 use crate::channels::Shared;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::terms::{Lane, Timing};
+use super::terms::{Subqueue, Timing};
 
 /// The place of a request in the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket {
-    pub(super) lane: Lane,
+    pub(super) subqueue: Subqueue,
     number: u64,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct Queued<R> {
 /// The bytes from which the frames of a request are made.
 pub(super) enum Content {
     Copied(Vec<u8>),
-    /// They are not ready yet, so its lane waits.
+    /// They are not ready yet, so its subqueue waits.
     Held,
     /// In a buffer that the handler wants back.
     Released(Vec<u8>),
@@ -52,7 +52,7 @@ impl<R> Queued<R> {
 }
 
 pub(super) struct Queue<R> {
-    /// Lane by lane, oldest first.
+    /// Subqueue by subqueue, oldest first.
     requests: BTreeMap<Ticket, Queued<R>>,
     by_key: HashMap<u32, Ticket>,
     next_number: u64,
@@ -72,40 +72,40 @@ impl<R> Queue<R> {
         self.requests.is_empty()
     }
 
-    /// The bytes that leave before a new request of this lane.
-    pub fn bytes_before(&self, lane: Lane) -> usize {
-        self.control_bytes + if lane == Lane::Control { 0 } else { self.bulk_bytes }
+    /// The bytes that leave before a new request of this subqueue.
+    pub fn bytes_before(&self, subqueue: Subqueue) -> usize {
+        self.control_bytes + if subqueue == Subqueue::Control { 0 } else { self.bulk_bytes }
     }
 
-    /// Whether a new request of this lane would be the next to leave.
-    pub fn is_clear_for(&self, lane: Lane) -> bool {
+    /// Whether a new request of this subqueue would be the next to leave.
+    pub fn is_clear_for(&self, subqueue: Subqueue) -> bool {
         let is_in_the_way = |(ticket, first): (&Ticket, &Queued<R>)| {
-            ticket.lane == lane || (lane != Lane::Control && !first.content.is_held())
+            ticket.subqueue == subqueue || (subqueue != Subqueue::Control && !first.content.is_held())
         };
-        !self.first_of_each_lane().any(is_in_the_way)
+        !self.first_of_each_subqueue().any(is_in_the_way)
     }
 
     /// The request whose turn it is.
     pub fn next(&self) -> Option<Ticket> {
-        let ready = self.first_of_each_lane().filter(|(_, first)| !first.content.is_held());
-        ready.map(|(ticket, _)| *ticket).min_by_key(|ticket| (ticket.lane != Lane::Control, ticket.number))
+        let ready = self.first_of_each_subqueue().filter(|(_, first)| !first.content.is_held());
+        ready.map(|(ticket, _)| *ticket).min_by_key(|ticket| (ticket.subqueue != Subqueue::Control, ticket.number))
     }
 
-    fn first_of_each_lane(&self) -> impl Iterator<Item = (&Ticket, &Queued<R>)> {
+    fn first_of_each_subqueue(&self) -> impl Iterator<Item = (&Ticket, &Queued<R>)> {
         std::iter::successors(self.requests.first_key_value(), |(ticket, _)| {
-            self.requests.range(Ticket { lane: ticket.lane, number: u64::MAX }..).next()
+            self.requests.range(Ticket { subqueue: ticket.subqueue, number: u64::MAX }..).next()
         })
     }
 
     pub fn push(&mut self, queued: Queued<R>) -> Ticket {
-        let ticket = Ticket { lane: queued.timing.terms.lane, number: self.next_number };
+        let ticket = Ticket { subqueue: queued.timing.terms.subqueue, number: self.next_number };
         self.next_number += 1;
         self.insert(ticket, queued);
         ticket
     }
 
     pub fn insert(&mut self, ticket: Ticket, queued: Queued<R>) {
-        *self.bytes_of(ticket.lane) += queued.footprint();
+        *self.bytes_of(ticket.subqueue) += queued.footprint();
         self.pending_requests.fetch_add(queued.expects_response().into(), Ordering::Relaxed);
         if let Some(key) = queued.timing.terms.key {
             self.by_key.insert(key, ticket);
@@ -115,7 +115,7 @@ impl<R> Queue<R> {
 
     pub fn remove(&mut self, ticket: Ticket) -> Option<Queued<R>> {
         let queued = self.requests.remove(&ticket)?;
-        *self.bytes_of(ticket.lane) -= queued.footprint();
+        *self.bytes_of(ticket.subqueue) -= queued.footprint();
         self.pending_requests.fetch_sub(queued.expects_response().into(), Ordering::Relaxed);
         if let Some(key) = queued.timing.terms.key {
             self.by_key.remove(&key);
@@ -123,8 +123,8 @@ impl<R> Queue<R> {
         Some(queued)
     }
 
-    fn bytes_of(&mut self, lane: Lane) -> &mut usize {
-        if lane == Lane::Control { &mut self.control_bytes } else { &mut self.bulk_bytes }
+    fn bytes_of(&mut self, subqueue: Subqueue) -> &mut usize {
+        if subqueue == Subqueue::Control { &mut self.control_bytes } else { &mut self.bulk_bytes }
     }
 
     pub fn remove_if(&mut self, is_meant: impl Fn(&Queued<R>) -> bool) -> Vec<Queued<R>> {
@@ -142,7 +142,7 @@ impl<R> Queue<R> {
         Some((ticket, &mut self.requests.get_mut(&ticket)?.request))
     }
 
-    /// Notes that the requests from `ticket` up to the next held one of its lane have waited for that ticket until now.
+    /// Notes that the requests from `ticket` up to the next held one of its subqueue have waited for that ticket until now.
     pub fn note_ready(&mut self, ticket: Ticket, now_ms: u64) {
         let rest = self.requests.range_mut(ticket..Ticket { number: u64::MAX, ..ticket });
         for (_, queued) in rest.take_while(|(_, queued)| !queued.content.is_held()) {
@@ -152,12 +152,12 @@ impl<R> Queue<R> {
 
     /// The timing of each request, and whether it is held or behind one that is.
     pub fn timings(&mut self) -> impl Iterator<Item = (Ticket, &mut Timing, bool)> {
-        let mut held_lane = None;
+        let mut held_subqueue = None;
         self.requests.iter_mut().map(move |(ticket, queued)| {
             if queued.content.is_held() {
-                held_lane = Some(ticket.lane);
+                held_subqueue = Some(ticket.subqueue);
             }
-            (*ticket, &mut queued.timing, held_lane == Some(ticket.lane))
+            (*ticket, &mut queued.timing, held_subqueue == Some(ticket.subqueue))
         })
     }
 }

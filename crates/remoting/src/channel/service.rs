@@ -9,7 +9,7 @@ use rocketmq_codec::response_code::GO_AWAY;
 use tokio::sync::oneshot;
 
 use super::Channel;
-use super::terms::Lane;
+use super::terms::Subqueue;
 use super::wire::Wire;
 use crate::burst::Burst;
 use crate::channel_handler::{ChannelHandler, FailureKind};
@@ -45,7 +45,8 @@ impl<H: ChannelHandler> ChannelService<H> {
     fn take_request(&self, request: &Command<'_>) {
         let Self { channel, wire, .. } = self;
         let limits = channel.shared.options.limits;
-        let unread_bytes = || channel.state.lock().queue.bytes_before(Lane::Control) + wire.connection.outbound_bytes();
+        let unread_bytes =
+            || channel.state.lock().queue.bytes_before(Subqueue::Control) + wire.connection.outbound_bytes();
         if request.is_oneway() || unread_bytes() <= limits.max_outbound_bytes.saturating_add(limits.max_frame_bytes) {
             channel.shared.handler.requested(channel, &wire.connection, request);
         }

@@ -27,7 +27,7 @@ pub struct Submission<'a, H: ChannelHandler> {
 impl<H: ChannelHandler> Submission<'_, H> {
     /// Adds a request. The handler [frames](ChannelHandler::frame) it from `bytes`, which are copied if it has to wait.
     pub fn add(&mut self, request: H::Request, terms: Terms, bytes: &[u8]) {
-        if self.has_room() && self.state.queue.is_clear_for(terms.lane) {
+        if self.has_room() && self.state.queue.is_clear_for(terms.subqueue) {
             return self.frame(request, Timing::new(terms, self.now_ms), bytes);
         }
         self.enqueue(request, terms, || Content::Copied(bytes.to_vec()));
@@ -63,7 +63,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
         if shared.closed.load(Ordering::Acquire) {
             return Some(self.channel.shut_down());
         }
-        let is_full = self.state.queue.bytes_before(terms.lane) >= shared.options.max_pending_bytes
+        let is_full = self.state.queue.bytes_before(terms.subqueue) >= shared.options.max_pending_bytes
             || (terms.timeout.is_some() && shared.has_too_many_requests());
         is_full.then(|| self.channel.too_many_requests())
     }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-/// The requests of one lane leave in the order of their submission.
+/// The requests of one subqueue leave in the order of their submission.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
-    /// Overtakes the other lanes.
+pub enum Subqueue {
+    /// Overtakes the other subqueues.
     #[default]
     Control,
-    /// These lanes overtake each other only while one waits for a request that is [held](super::Channel::hold).
+    /// These subqueues overtake each other only while one waits for a request that is [held](super::Channel::hold).
     Bulk(u32),
 }
 
@@ -16,7 +16,7 @@ pub enum Lane {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Terms {
     /// Its place in the queue.
-    pub lane: Lane,
+    pub subqueue: Subqueue,
     /// `None` if it gets no response. It then waits as long as its connection lasts.
     pub timeout: Option<Duration>,
     /// Its timeout begins again whenever there is progress towards its response.
