@@ -15,7 +15,7 @@ export interface RetryOptions {
    * The delay before the next delivery, in milliseconds, or a function that returns it. `attempt` is 1 after the first
    * failure.
    *
-   * It is capped at 3 days in pull mode (the broker's `timerMaxDelaySec`), and at 12 hours with POP. For an orderly
+   * It is capped at the broker's `timerMaxDelaySec` in pull mode, and at 12 hours with POP. For an orderly
    * listener it is clamped to between 10 ms and 30 s. In pull mode, Apache's broker rounds it up to a delay level.
    *
    * @default 10 s, 30 s, 1 min and so on; `suspendCurrentQueueTimeMillis` for an orderly listener
