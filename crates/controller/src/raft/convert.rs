@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::type_config::alias::{EntryOf, LeaderIdOf, LogIdOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{EntryPayload, SnapshotMeta, raft};
 
@@ -204,24 +204,33 @@ impl Convert for AppendRequest {
     }
 }
 
-impl Convert for AppendResponse {
-    type Raft = AppendEntriesResponse<Types>;
+impl AppendRequest {
+    /// The entry up to which the receiver has the leader's log if it takes the whole request.
+    pub(super) fn last_log_id(&self) -> Option<LogId> {
+        self.entries.last().map(|entry| entry.log_id).or(self.prev_log_id)
+    }
+}
 
-    fn into_raft(self) -> Self::Raft {
-        match self {
-            Self::Success => AppendEntriesResponse::Success,
-            Self::PartialSuccess(last) => AppendEntriesResponse::PartialSuccess(last.into_raft()),
-            Self::Conflict => AppendEntriesResponse::Conflict,
-            Self::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into_raft()),
-        }
+impl AppendResponse {
+    /// The message leaves out what the request says: the entry `previous` to its entries, and the `last` one. Returns
+    /// `None` for a response that does not fit them.
+    pub(super) fn into_raft(self, previous: Option<LogId>, last: Option<LogId>) -> Option<AppendResult<Types>> {
+        Some(match self {
+            Self::Success => Ok(last.into_raft()),
+            Self::PartialSuccess(taken) if (previous..=last).contains(&taken) => Ok(taken.into_raft()),
+            Self::PartialSuccess(_) => return None,
+            // Without a hint the leader finds the common entry by a search, which is quick in so short a log.
+            Self::Conflict => Err(AppendError::Conflict { log_id: previous?.into_raft(), hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into_raft())),
+        })
     }
 
-    fn from_raft(raft: Self::Raft) -> Self {
-        match raft {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(last) => Self::PartialSuccess(Convert::from_raft(last)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(Convert::from_raft(vote)),
+    /// openraft takes a request whole or not at all.
+    pub(super) fn from_raft(result: AppendResult<Types>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(Convert::from_raft(vote)),
         }
     }
 }

@@ -360,14 +360,17 @@ impl World {
                 next.nodes.extend(addresses.into_iter().map(|(id, address)| (id, Member { address: Some(address) })));
             }
             Some(Reform::RemoveLearner(id)) => drop(next.nodes.remove(&id)),
-            Some(Reform::SetVoters(voters)) if next.configs.len() > 1 => {
-                let former = next.configs.remove(0);
-                next.nodes.retain(|id, _| voters.contains(id) || !former.contains(id));
-            }
+            Some(Reform::SetVoters(voters)) if next.configs.len() > 1 => replace_voters(&mut next, voters),
             Some(Reform::SetVoters(voters)) => {
                 let mut new = voters.difference(&next.configs[0]);
                 ensure(new.all(|id| self.has_caught_up(at, *id)), Violation::VotesBeforeCatchingUp)?;
-                next.configs.push(voters);
+                // Release 0.6.0 always goes through a joint membership. Here it has the leaders of the odd terms.
+                let is_always_joint = self.disks[at].voted_for.term % 2 == 1;
+                if is_always_joint || have_disjoint_majorities(&next.configs[0], &voters) {
+                    next.configs.push(voters);
+                } else {
+                    replace_voters(&mut next, voters);
+                }
             }
         }
         self.append(at, Some(next));
@@ -491,6 +494,19 @@ impl World {
         }
         Ok(false)
     }
+}
+
+fn replace_voters(membership: &mut Membership, voters: BTreeSet<NodeId>) {
+    let former = &membership.configs[0];
+    membership.nodes.retain(|id, _| voters.contains(id) || !former.contains(id));
+    membership.configs = vec![voters];
+}
+
+/// Only then does openraft put a joint membership between two sets of voters.
+fn have_disjoint_majorities(former: &BTreeSet<NodeId>, next: &BTreeSet<NodeId>) -> bool {
+    let shared = former.intersection(next).count();
+    let needs_of_shared = |voters: &BTreeSet<NodeId>| (voters.len() / 2 + 1).saturating_sub(voters.len() - shared);
+    needs_of_shared(former) + needs_of_shared(next) <= shared
 }
 
 /// Draws numbers below a bound.

@@ -36,7 +36,7 @@ use rocketmq_remoting::Client;
 use rocketmq_remoting::task::spawn;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use crate::refusals::Refusals;
 use crate::state::{Change, Group, Proposal};
@@ -50,11 +50,10 @@ use roster::{AddressBook, Moves};
 use runtime::timeout;
 use storage::Storage;
 
-/// Also the time within which openraft needs the response to a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 const HEARTBEAT_LATE_AFTER: Duration = Duration::from_millis(400);
-/// How often openraft looks at its timers: every 13/64 of the heartbeat interval.
-const TICK: Duration = Duration::from_millis(51);
+/// How often the time is read while heartbeats are late.
+const LATE_READING_INTERVAL: Duration = Duration::from_millis(50);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Less than the 3 s for which Apache's brokers wait.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -362,19 +361,24 @@ impl Consensus {
     /// Sends a leader's heartbeats. They go by real time, because the followers have gone on counting if this node was
     /// paused.
     ///
-    /// That leaves openraft's ticks only the election timeout to look at, and they would be a third of an idle node's
-    /// work. So they are off while heartbeats are on time, and on again long before that timeout.
+    /// The timer of this loop also shows the pauses. A pause counts against the peers up to the moment at which that
+    /// timer is due, so the timer is short while heartbeats are late.
     async fn keep_time(self: Arc<Self>, raft: Raft<Types, Storage>) {
+        let mut next_heartbeat = tokio::time::Instant::now();
         loop {
             let last_contact = self.majority_responded_at().max(*self.leader_heard.lock());
-            let needs_ticks = last_contact.is_none_or(|at| self.time.of_peers() - at > HEARTBEAT_LATE_AFTER);
-            raft.runtime_config().tick(needs_ticks);
-            self.time.expect_readings(if needs_ticks { TICK } else { HEARTBEAT_INTERVAL });
-            if raft.is_leader() {
-                // It fails only if Raft has stopped.
-                let _ = raft.trigger().heartbeat().await;
+            let is_late = last_contact.is_none_or(|at| self.time.of_peers() - at > HEARTBEAT_LATE_AFTER);
+            let interval = if is_late { LATE_READING_INTERVAL } else { HEARTBEAT_INTERVAL };
+            self.time.expect_readings(interval);
+            let now = tokio::time::Instant::now();
+            if now >= next_heartbeat {
+                next_heartbeat = now + HEARTBEAT_INTERVAL;
+                if raft.is_leader() {
+                    // It fails only if Raft has stopped.
+                    let _ = raft.trigger().heartbeat().await;
+                }
             }
-            sleep(HEARTBEAT_INTERVAL).await;
+            sleep_until(next_heartbeat.min(now + interval)).await;
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{self, AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{self, AppendEntriesRequest, AppendResult};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
@@ -142,22 +142,17 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    async fn call<T: Convert + DeserializeOwned>(
-        &self,
-        message: Message,
-        timeout: Duration,
-    ) -> Result<T::Raft, Unreachable<Types>> {
+    async fn call<T: DeserializeOwned>(&self, message: Message, timeout: Duration) -> Result<T, Unreachable<Types>> {
         let Consensus { peers, storage, position, time, .. } = &*self.own;
-        let unreachable = |cause: String| Unreachable::new(&io::Error::other(cause));
         if let Message::Vote(request) | Message::PreVote(request) = &message
             && !may_support(storage.log.get().floor, request.last_log_id)
         {
-            return Err(unreachable("this node does not campaign before it has caught up".to_owned()));
+            return Err(unreachable("this node does not campaign before it has caught up"));
         }
         let book = self.own.address_book();
         let address = book.address(self.id);
         if address.is_empty() {
-            return Err(unreachable("it is no longer a member".to_owned()));
+            return Err(unreachable("it is no longer a member"));
         }
         let envelope = Envelope {
             to: Position { id: self.id, ..*position },
@@ -170,8 +165,12 @@ impl Peer {
         };
         let response = peers.exchange::<T>(&address, &envelope, time.stretched(timeout)).await;
         peers.report(self.id, &address, response.as_ref().err());
-        response.map(T::into_raft).map_err(|fault| unreachable(fault.cause))
+        response.map_err(|fault| unreachable(&fault.cause))
     }
+}
+
+fn unreachable(cause: &str) -> Unreachable<Types> {
+    Unreachable::new(&io::Error::other(cause))
 }
 
 type Sent<T> = Result<T, RPCError<Types>>;
@@ -183,22 +182,22 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Sent<AppendEntriesResponse<Types>> {
+    ) -> Sent<AppendResult<Types>> {
         let request = AppendRequest::from_raft(request);
-        let previous = request.prev_log_id;
+        let (previous, last) = (request.prev_log_id, request.last_log_id());
         let response = self.call::<AppendResponse>(Message::Append(request), TIMEOUT).await?;
-        if matches!(response, AppendEntriesResponse::Conflict) {
+        if matches!(response, AppendResponse::Conflict) {
             self.own.lacks(self.id, previous).await;
         }
-        Ok(response)
+        Ok(response.into_raft(previous, last).ok_or_else(|| unreachable("its response does not fit the request"))?)
     }
 
     async fn vote(&mut self, request: raft::VoteRequest<Types>, _: RPCOption) -> Sent<raft::VoteResponse<Types>> {
-        Ok(self.call::<VoteResponse>(Message::Vote(Convert::from_raft(request)), TIMEOUT).await?)
+        Ok(self.call::<VoteResponse>(Message::Vote(Convert::from_raft(request)), TIMEOUT).await?.into_raft())
     }
 
     async fn pre_vote(&mut self, request: raft::VoteRequest<Types>, _: RPCOption) -> Sent<raft::VoteResponse<Types>> {
-        Ok(self.call::<VoteResponse>(Message::PreVote(Convert::from_raft(request)), TIMEOUT).await?)
+        Ok(self.call::<VoteResponse>(Message::PreVote(Convert::from_raft(request)), TIMEOUT).await?.into_raft())
     }
 
     async fn full_snapshot(
@@ -210,7 +209,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<raft::SnapshotResponse<Types>, StreamingError<Types>> {
         let message = Message::Snapshot(Vote::from_raft(vote), Image::from_raft(snapshot));
         tokio::select! {
-            response = self.call::<SnapshotResponse>(message, option.hard_ttl()) => Ok(response?),
+            response = self.call::<SnapshotResponse>(message, option.hard_ttl()) => Ok(response?.into_raft()),
             closed = cancel => Err(closed.into()),
         }
     }

@@ -39,6 +39,20 @@ impl openraft::Instant for Moment {
             Self { raft: time.started() + reading.raft, real: time.started() + reading.real, of_peers: time.of_peers() }
         })
     }
+
+    fn checked_add(&self, span: Duration) -> Option<Self> {
+        self.moved(|instant| instant.checked_add(span))
+    }
+
+    fn checked_sub(&self, span: Duration) -> Option<Self> {
+        self.moved(|instant| instant.checked_sub(span))
+    }
+}
+
+impl Moment {
+    fn moved(self, moved: impl Fn(Instant) -> Option<Instant>) -> Option<Self> {
+        Some(Self { raft: moved(self.raft)?, real: moved(self.real)?, of_peers: moved(self.of_peers)? })
+    }
 }
 
 impl Add<Duration> for Moment {

@@ -101,6 +101,16 @@ fn the_messages_keep_their_released_format() {
 }
 
 #[test]
+fn a_response_confirms_only_entries_of_its_request() {
+    use format::AppendResponse::{Conflict, PartialSuccess, Success};
+    let entry = |index| Some(LogId { leader_id: format::LeaderId { term: 1, node_id: 2 }, index });
+    assert_eq!(Success.into_raft(entry(4), entry(7)), Some(Ok(entry(7).into_raft())));
+    assert_eq!(PartialSuccess(entry(5)).into_raft(entry(4), entry(7)), Some(Ok(entry(5).into_raft())));
+    assert_eq!(PartialSuccess(entry(8)).into_raft(entry(4), entry(7)), None);
+    assert_eq!(Conflict.into_raft(None, entry(7)), None);
+}
+
+#[test]
 fn addresses_keep_their_format() {
     assert_unchanged::<format::Membership>(r#"{"configs":[[7]],"nodes":{"7":{"address":"a:1"}}}"#);
     assert_unchanged::<format::Envelope>(
