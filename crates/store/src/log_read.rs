@@ -1,7 +1,7 @@
 //! Reading the commit log itself, record after record, whatever queue they belong to.
 
 use crate::StoreError;
-use crate::integrity::Integrity;
+use crate::integrity::{Integrity, LogCursor, Piece, Running};
 
 /// What [`MessageStore::records_from`](crate::MessageStore::records_from) found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,29 +20,29 @@ pub(crate) fn records_from(
     max_bytes: usize,
     out: &mut Vec<u8>,
 ) -> Result<LogRead, StoreError> {
-    let mut checker = integrity.checker();
-    let mut at = u64::try_from(from).unwrap_or(0).max(integrity.log.start());
-    let start = out.len();
-    let mut count = 0;
-    while at < checker.log.end() && count < max_count {
-        let copied = checker.with_record(at as i64, |record| {
+    let (mut checker, from) = (integrity.checker(), u64::try_from(from).unwrap_or(0));
+    let mut cursor = LogCursor::new(&mut checker, from.max(integrity.log.start()), Running::EndsAtDamage);
+    let (start, mut count) = (out.len(), 0);
+    while count < max_count {
+        let at = cursor.at;
+        let piece = cursor.read(|record| {
             let fits = count == 0 || out.len() - start + record.record.len() <= max_bytes;
-            fits.then(|| out.extend_from_slice(record.record)).map(|()| record.record.len() as u64)
+            fits.then(|| out.extend_from_slice(record.record))
         })?;
-        match copied {
-            Some(Some(size)) => (at, count) = (at + size, count + 1),
-            Some(None) => break,
-            None => match checker.end_of(at)? {
-                Some(file_end) => at = file_end,
-                // The next read reports the position.
-                None if count > 0 => break,
-                None => {
-                    integrity.note_missing(&mut checker, at as i64)?;
-                    let (file, file_offset) = integrity.log.files().place(at);
-                    return Err(StoreError::NoRecord { physical_offset: at as i64, file, file_offset });
-                }
-            },
+        match piece {
+            Piece::Record(Some(())) => count += 1,
+            Piece::Record(None) => return Ok(LogRead { count, next_physical_offset: at as i64 }),
+            Piece::Blank => {}
+            // After a record, the next read reports the position.
+            _ if count > 0 || at >= cursor.checker.log.end() => break,
+            // Retention has deleted the file meanwhile.
+            _ if at < integrity.log.start() => cursor.at = integrity.log.start(),
+            Piece::Damage(_) | Piece::End => {
+                integrity.note_missing(&mut checker, at as i64)?;
+                let (file, file_offset) = integrity.log.files().place(at);
+                return Err(StoreError::NoRecord { physical_offset: at as i64, file, file_offset });
+            }
         }
     }
-    Ok(LogRead { count, next_physical_offset: at.max(from.max(0) as u64) as i64 })
+    Ok(LogRead { count, next_physical_offset: cursor.at as i64 })
 }

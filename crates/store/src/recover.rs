@@ -26,7 +26,7 @@ use crate::checkpoint::StoreCheckpoint;
 use crate::deletion::DeletedTopics;
 use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
-use crate::integrity::{Piece, StoredChecksums, StoredLog};
+use crate::integrity::{LogCursor, Piece, StoredChecksums, StoredLog};
 use crate::queue::{Durability, Kept, Queue};
 use crate::queues::Queues;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
@@ -241,10 +241,11 @@ impl Recovery<'_> {
         if at == 0 || !checker.had_record_at(at as i64)? {
             return Ok(None);
         }
-        let is_on_disk = match records.piece_at(&mut checker, at, 0, |record, _| records.is_on_disk(record))? {
-            Piece::Record(is_on_disk, _) => is_on_disk,
+        let mut cursor = LogCursor::new(&mut checker, at, records.rule(0));
+        let is_on_disk = match cursor.read(|(record, _)| records.is_on_disk(record))? {
+            Piece::Record(is_on_disk) => is_on_disk,
             Piece::Damage(_) => true,
-            Piece::Blank(_) | Piece::End => false,
+            Piece::Blank | Piece::End => false,
         };
         Ok(is_on_disk.then_some(at))
     }

@@ -6,7 +6,7 @@ use rocketmq_codec::message::{MessageRecord, RecordParts};
 use rocketmq_log::{LogError, LogReader};
 
 use crate::StoreError;
-use crate::integrity::{Piece, StoredLog, is_filler};
+use crate::integrity::{LogCursor, Piece, StoredLog, is_filler};
 
 const CHUNK_BYTES: u64 = 64 * 1024;
 /// How often progress is reported.
@@ -32,38 +32,36 @@ pub(super) fn read_log(
 ) -> Result<u64, StoreError> {
     let (files, mut checker) = (stored.log.files(), stored.checker());
     let Some(first) = files.first_offset() else { return Ok(0) };
-    let (mut at, mut end, mut reported, mut last_timestamp) = (first, first, first, 0);
-    while at < stored.log.end() {
+    let mut cursor = LogCursor::new(&mut checker, first, stored.rule(0));
+    let (mut end, mut reported) = (first, first);
+    while cursor.at < stored.log.end() {
+        let at = cursor.at;
         if at - reported >= PROGRESS_BYTES {
             progress(at - first);
             reported = at;
         }
         if files.segment_at(at).is_none() {
             let next = files.segments().iter().map(|segment| segment.base()).find(|base| *base > at);
-            let next = next.unwrap_or(stored.log.end());
-            see(Seen::MissingFiles(at..next))?;
-            at = next;
+            cursor.at = next.unwrap_or(stored.log.end());
+            see(Seen::MissingFiles(at..cursor.at))?;
             continue;
         }
-        let read = |record: &MessageRecord<'_>, bytes: &[u8]| {
+        let piece = cursor.read(|(record, bytes)| {
             if RecordParts::of(bytes).is_ok_and(|parts| is_filler(&parts)) {
-                see(Seen::Damage(at..at + bytes.len() as u64, "a filler for what the master had lost".to_owned()))?;
+                see(Seen::Damage(at..at + bytes.len() as u64, "a filler for what the master had lost".to_owned()))
             } else {
-                see(Seen::Record(record, bytes))?;
+                see(Seen::Record(record, bytes))
             }
-            Ok::<_, StoreError>(record.store_timestamp)
-        };
-        match stored.piece_at(&mut checker, at, last_timestamp, read)? {
-            Piece::Record(timestamp, next) => (last_timestamp, at, end) = (timestamp?, next, next),
-            Piece::Blank(next) => at = next,
-            Piece::Damage(next) => {
-                see(Seen::Damage(at..next, checker.defect(at..next)?))?;
-                (at, end) = (next, next);
-            }
+        })?;
+        match piece {
+            Piece::Record(seen) => seen?,
+            Piece::Damage(damage) => see(Seen::Damage(damage.clone(), cursor.checker.defect(damage)?))?,
+            Piece::Blank => continue,
             Piece::End => break,
         }
+        end = cursor.at;
     }
-    if let Some(position) = first_byte_set(stored.log, at)? {
+    if let Some(position) = first_byte_set(stored.log, cursor.at)? {
         see(Seen::Leftover(position))?;
     }
     progress(stored.log.end() - first);

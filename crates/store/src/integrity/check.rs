@@ -124,14 +124,6 @@ impl<'a> Checker<'a> {
         self.with_record(position, |record| unit_of(record, levels))
     }
 
-    /// Where the intact record or blank at a position ends.
-    pub(crate) fn end_of(&mut self, position: u64) -> Result<Option<u64>, LogError> {
-        if let Some(size) = self.with_record(position as i64, |record| record.record.len() as u64)? {
-            return Ok(Some(position + size));
-        }
-        Ok(self.is_blank_at(position)?.then(|| self.log.next_segment(position)))
-    }
-
     /// Whether the blank that ends a file starts at a position.
     pub(crate) fn is_blank_at(&mut self, position: u64) -> Result<bool, LogError> {
         let left = self.log.next_segment(position) - position;

@@ -145,6 +145,11 @@ impl Findings {
         self.1.store(state.unidentified.iter().any(|part| !part.is_reserved), Ordering::Release);
     }
 
+    /// Whether a position is in damage that was given up.
+    pub(crate) fn is_lost(&self, position: u64) -> bool {
+        self.0.lock().range_at(position as i64).is_some_and(|(_, range)| range.lost.is_some())
+    }
+
     pub(crate) fn has_damaged_ranges(&self) -> bool {
         !self.0.lock().ranges.is_empty()
     }

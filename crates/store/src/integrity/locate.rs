@@ -1,102 +1,113 @@
-//! Finds out whether a position of the log is damaged, and how far the damage reaches.
+//! The log of a running store, whose end is known: whether a position is damaged, and how far the damage reaches.
 
-use std::ops::Range;
-
+use rocketmq_codec::message::RecordParts;
 use rocketmq_log::LogError;
 
 use super::findings::DamagedRange;
-use super::{Checker, Integrity};
+use super::{Checker, EndRule, Integrity, LogCursor, Piece};
 
 /// The first distance at which an earlier record is looked for.
 const NEAR_BYTES: u64 = 4_096;
 
-/// What a position of the log belongs to.
-pub(crate) enum Located {
-    /// An intact record or blank that ends here.
-    Intact(u64),
-    Damaged(Range<i64>, DamagedRange),
+/// The rules for the log of a running store. A [filler](super::filler) counts as the damage that it stands for.
+#[derive(Clone, Copy)]
+pub(crate) enum Running<'a> {
+    /// The cursor ends where no intact record or blank begins.
+    EndsAtDamage,
+    /// Damage reaches to the next intact record, or to the end of its file or of the log.
+    PassesDamage,
+    /// The same, and the damage is noted for its repair. The cursor may begin inside a record or inside damage.
+    NotesDamage(&'a Integrity),
+}
+
+impl EndRule for Running<'_> {
+    type Record<'r> = &'r RecordParts<'r>;
+
+    fn with_record<T>(
+        &mut self,
+        checker: &mut Checker<'_>,
+        at: u64,
+        read: impl FnOnce(Self::Record<'_>) -> T,
+    ) -> Result<Option<(T, u64)>, LogError> {
+        checker.with_record(at as i64, |record| (read(record), at + record.record.len() as u64))
+    }
+
+    fn judge<T>(&self, checker: &mut Checker<'_>, at: u64) -> Result<(Piece<T>, u64), LogError> {
+        match self {
+            Self::EndsAtDamage => Ok((Piece::End, at)),
+            Self::PassesDamage => {
+                let limit = checker.log.next_segment(at).min(checker.log.end());
+                let end = checker.find_intact(at + 1, limit)?.unwrap_or(limit);
+                Ok((Piece::Damage(at..end), end))
+            }
+            Self::NotesDamage(integrity) => integrity.locate(checker, at),
+        }
+    }
 }
 
 impl Integrity {
-    /// Reads on from the start of a record, or of what should be one.
-    pub(crate) fn step(&self, checker: &mut Checker<'_>, at: u64) -> Result<Located, LogError> {
-        match checker.end_of(at)? {
-            Some(end) => Ok(Located::Intact(end)),
-            None => self.locate(checker, at),
-        }
-    }
-
     /// The start of the record, blank or damage that has a position of the log.
     pub(crate) fn boundary(&self, position: u64) -> Result<u64, LogError> {
         let mut checker = self.checker();
-        let file_start = position - position % self.log.files().segment_bytes();
-        let mut at = start_before(&mut checker, file_start, position)?;
+        let mut cursor = self.cursor_before(&mut checker, position)?;
         loop {
-            let end = match checker.end_of(at)? {
-                Some(end) => end,
-                None => damage_end(&mut checker, at)?,
-            };
-            if end > position || end <= at {
-                return Ok(at);
+            let start = cursor.at;
+            if cursor.skip()? == Piece::End || cursor.at > position {
+                return Ok(start);
             }
-            at = end;
         }
     }
 
-    /// Looks at a position that is in the log, and notes the damage if there is any.
-    fn locate(&self, checker: &mut Checker<'_>, position: u64) -> Result<Located, LogError> {
-        if let Some((range, known)) = self.findings.0.lock().range_at(position as i64) {
-            return Ok(Located::Damaged(range, known));
+    /// The damage that has a position of the log, and its end. Notes that damage. Without any, the rest of what has the
+    /// position counts as blank.
+    fn locate<T>(&self, checker: &mut Checker<'_>, position: u64) -> Result<(Piece<T>, u64), LogError> {
+        if let Some((known, _)) = self.findings.0.lock().range_at(position as i64) {
+            return Ok((Piece::Damage(known.start as u64..known.end as u64), known.end as u64));
         }
-        let file_end = checker.log.next_segment(position);
-        let file_start = file_end - self.log.files().segment_bytes();
-        let (mut at, mut before) = (start_before(checker, file_start, position)?, None);
-        loop {
-            if let Some(end) = checker.end_of(at)? {
-                if end > position {
-                    return Ok(Located::Intact(end));
+        let (mut cursor, mut timestamp_before) = (self.cursor_before(checker, position)?, None);
+        while cursor.at <= position {
+            match cursor.read(|record| record.store_timestamp())? {
+                Piece::Record(timestamp) => timestamp_before = Some(timestamp),
+                // Retention may have deleted the file meanwhile.
+                Piece::Damage(damage) if damage.start < self.log.start() => {
+                    return Ok((Piece::Blank, cursor.checker.log.next_segment(position)));
                 }
-                (before, at) = (Some(at), end);
-                continue;
+                Piece::Damage(damage) if damage.end > position => {
+                    let store_timestamp = match timestamp_before {
+                        Some(timestamp) => timestamp,
+                        None => cursor.checker.with_record(damage.end as i64, |it| it.store_timestamp())?.unwrap_or(1),
+                    };
+                    let found = DamagedRange { end: damage.end as i64, store_timestamp, lost: None };
+                    let mut state = self.findings.0.lock();
+                    state.ranges.insert(damage.start as i64, found);
+                    state.wake();
+                    return Ok((Piece::Damage(damage), cursor.at));
+                }
+                Piece::Damage(_) | Piece::Blank => {}
+                Piece::End => return Ok((Piece::End, position)),
             }
-            let end = damage_end(checker, at)?;
-            // Retention may have deleted the file meanwhile.
-            if at < self.log.start() {
-                return Ok(Located::Intact(file_end));
-            }
-            if end > position {
-                let neighbor = checker.with_record(before.unwrap_or(end) as i64, |record| record.store_timestamp())?;
-                let found = DamagedRange { end: end as i64, store_timestamp: neighbor.unwrap_or(1), lost: None };
-                let mut state = self.findings.0.lock();
-                state.ranges.insert(at as i64, found.clone());
-                state.wake();
-                return Ok(Located::Damaged(at as i64..found.end, found));
-            }
-            at = end;
         }
+        Ok((Piece::Blank, cursor.at))
     }
 
     pub(crate) fn is_damaged_at(&self, checker: &mut Checker<'_>, position: i64) -> Result<bool, LogError> {
         let at = u64::try_from(position).ok().filter(|at| (self.log.start()..checker.log.end()).contains(at));
-        Ok(matches!(at.map(|at| self.locate(checker, at)).transpose()?, Some(Located::Damaged(..))))
+        Ok(matches!(at.map(|at| self.locate::<()>(checker, at)).transpose()?, Some((Piece::Damage(_), _))))
     }
-}
 
-/// Where the damage that begins at `at` ends: at the next intact record, or with its file or the log.
-fn damage_end(checker: &mut Checker<'_>, at: u64) -> Result<u64, LogError> {
-    let limit = checker.log.next_segment(at).min(checker.log.end());
-    Ok(checker.find_intact(at + 1, limit)?.unwrap_or(limit))
-}
-
-/// The start of an intact record at or not far before a position, or else of its file.
-fn start_before(checker: &mut Checker<'_>, file_start: u64, position: u64) -> Result<u64, LogError> {
-    let (mut until, mut distance) = (position, NEAR_BYTES);
-    while until > file_start {
-        let from = until.saturating_sub(distance).max(file_start);
-        if let Some(found) = checker.find_intact(from, until)? {
-            return Ok(found);
+    /// A cursor at an intact record not far before a position, or else at the start of its file.
+    fn cursor_before<'c, 'a>(
+        &self,
+        checker: &'c mut Checker<'a>,
+        position: u64,
+    ) -> Result<LogCursor<'c, 'a, Running<'static>>, LogError> {
+        let file_start = position - position % self.log.files().segment_bytes();
+        let (mut until, mut distance, mut found) = (position, NEAR_BYTES, None);
+        while found.is_none() && until > file_start {
+            let from = until.saturating_sub(distance).max(file_start);
+            found = checker.find_intact(from, until)?;
+            (until, distance) = (from, distance * 2);
         }
-        (until, distance) = (from, distance * 2);
+        Ok(LogCursor::new(checker, found.unwrap_or(file_start), Running::PassesDamage))
     }
-    Ok(file_start)
 }

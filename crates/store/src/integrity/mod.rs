@@ -3,10 +3,12 @@
 //! A read [checks](check) each record against its body's CRC and [our checksum](checksums) of the rest. It cannot tell
 //! whether the record or its queue entry is wrong, so it only notes a [suspect](findings). The store's owner has the
 //! suspects [examined](crate::MessageStore::examine_suspects) and repaired.
-//! Recovery and the offline tools read the log with the same checks, as a [stored log](stored).
+//! One [cursor] steps through the log with these checks: that of a [running store](locate), and for recovery and the
+//! offline tools a [stored log](stored).
 
 mod check;
 mod checksums;
+mod cursor;
 mod entries;
 pub(crate) mod filler;
 mod findings;
@@ -26,14 +28,15 @@ use crate::unit::{QueueEntry, Unit};
 
 pub(crate) use check::{Checker, is_blank, offset_in, written};
 pub(crate) use checksums::{Checksums, Slots, StoredChecksums};
+pub(crate) use cursor::{EndRule, LogCursor, Piece};
 pub(crate) use entries::{describe_messages, messages_between};
 pub(crate) use filler::{is_filler, listed as listed_in_filler};
 pub use findings::{Damage, DamageCounts};
 pub(crate) use findings::{Findings, Suspect};
 pub(crate) use known::{DamageFile, Unidentified};
-pub(crate) use locate::Located;
+pub(crate) use locate::Running;
 pub(crate) use remains::Reading;
-pub(crate) use stored::{Piece, StoredLog};
+pub(crate) use stored::StoredLog;
 
 /// What the checks of one store work with.
 #[derive(Debug)]

@@ -1,5 +1,4 @@
-//! The reader of a log that nobody is writing to, and whose end is not known yet. Recovery, `verify` and `rebuild` use
-//! it.
+//! A log that nobody is writing to, and whose end is not known yet, as recovery, `verify` and `rebuild` read it.
 //!
 //! Bytes that fail the [checks](super::check) are either damage or the torn end of the log:
 //!
@@ -18,7 +17,7 @@ use rocketmq_log::{LogError, LogReader};
 use super::check::written;
 use super::checksums::StoredChecksums;
 use super::remains::{flipped_record_len, resembles_blank};
-use super::{Checker, Slots};
+use super::{Checker, EndRule, Piece, Slots};
 use crate::StoreConfig;
 use crate::checkpoint::CheckpointValues;
 use crate::queue::SMALLEST_RECORD_BYTES;
@@ -38,16 +37,36 @@ pub(crate) struct StoredLog<'a> {
     pub(crate) was_clean: bool,
 }
 
-/// What begins at a position of the log. All but the last have the position at which they end.
-pub(crate) enum Piece<T> {
-    /// With what the caller has read of it.
-    Record(T, u64),
-    /// The rest of the file is blank.
-    Blank(u64),
-    /// It lies in one file, and has no intact record.
-    Damage(u64),
-    /// Whatever follows is left over from a torn write.
-    End,
+/// The rule for a stored log: it ends at a torn write. A [filler](super::filler) counts as a record, because it lists
+/// the offsets of the lost messages.
+pub(crate) struct EndsAtTear<'a> {
+    log: StoredLog<'a>,
+    /// The store timestamp of the last record, or 0.
+    last_timestamp: i64,
+}
+
+impl EndRule for EndsAtTear<'_> {
+    /// With its bytes.
+    type Record<'r> = (&'r MessageRecord<'r>, &'r [u8]);
+
+    fn with_record<T>(
+        &mut self,
+        checker: &mut Checker<'_>,
+        at: u64,
+        read: impl FnOnce(Self::Record<'_>) -> T,
+    ) -> Result<Option<(T, u64)>, LogError> {
+        let found = self.log.with_record(checker, at, |record, bytes| {
+            (read((record, bytes)), at + bytes.len() as u64, record.store_timestamp)
+        })?;
+        let Some((value, end, store_timestamp)) = found else { return Ok(None) };
+        self.last_timestamp = store_timestamp;
+        Ok(Some((value, end)))
+    }
+
+    fn judge<T>(&self, checker: &mut Checker<'_>, at: u64) -> Result<(Piece<T>, u64), LogError> {
+        let end = self.log.damage_end(checker, at, self.last_timestamp)?;
+        Ok(end.map_or((Piece::End, at), |end| (Piece::Damage(at..end), end)))
+    }
 }
 
 impl<'a> StoredLog<'a> {
@@ -55,22 +74,9 @@ impl<'a> StoredLog<'a> {
         Checker::new(self.log.cursor(), self.checksums.cursor(), &self.config.message_delay_levels)
     }
 
-    /// Reads what begins at `at`. `last_timestamp` is the store timestamp of the record before it, or 0.
-    pub(crate) fn piece_at<T>(
-        &self,
-        checker: &mut Checker<'_>,
-        at: u64,
-        last_timestamp: i64,
-        read: impl FnOnce(&MessageRecord<'_>, &[u8]) -> T,
-    ) -> Result<Piece<T>, LogError> {
-        let read = |record: &MessageRecord<'_>, bytes: &[u8]| (read(record, bytes), at + bytes.len() as u64);
-        if let Some((value, end)) = self.with_record(checker, at, read)? {
-            return Ok(Piece::Record(value, end));
-        }
-        if checker.is_blank_at(at)? {
-            return Ok(Piece::Blank(checker.log.next_segment(at)));
-        }
-        Ok(self.damage_end(checker, at, last_timestamp)?.map_or(Piece::End, Piece::Damage))
+    /// For a cursor. `last_timestamp` is the store timestamp of the record before its start, or 0.
+    pub(crate) fn rule(self, last_timestamp: i64) -> EndsAtTear<'a> {
+        EndsAtTear { log: self, last_timestamp }
     }
 
     /// Runs `read` on the record at `at`, if one is there that is neither damaged nor torn.
@@ -146,7 +152,7 @@ impl<'a> StoredLog<'a> {
     fn damage_end(&self, checker: &mut Checker<'_>, at: u64, last_timestamp: i64) -> Result<Option<u64>, LogError> {
         let file_end = checker.log.next_segment(at);
         if self.log.files().segment_at(at).is_none() {
-            return Ok((at < checker.log.end()).then_some(file_end));
+            return Ok(Some(file_end));
         }
         let limit = match self.flushed_position() {
             Some(flushed) if at < flushed => self.is_written_up_to(checker, at, flushed)?.then_some(flushed),

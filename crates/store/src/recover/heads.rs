@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 
 use super::Recovery;
 use crate::StoreError;
-use crate::integrity::Piece;
+use crate::integrity::{LogCursor, Piece};
 use crate::light::light_queues;
 use crate::queue::{Head, Queue};
 use crate::record::has_queue_offset;
@@ -54,13 +54,12 @@ impl Recovery<'_> {
             }
         }
         let records = self.records();
-        let (mut checker, mut at) = (records.checker(), log_start);
-        while at < end && !suspects.queues.is_empty() {
-            let see = |record: &MessageRecord<'_>, _: &[u8]| self.see_record(record, &mut suspects);
-            at = match records.piece_at(&mut checker, at, 0, see)? {
-                Piece::Record((), end) | Piece::Blank(end) | Piece::Damage(end) => end,
-                Piece::End => break,
-            };
+        let mut checker = records.checker();
+        let mut cursor = LogCursor::new(&mut checker, log_start, records.rule(0));
+        while cursor.at < end && !suspects.queues.is_empty() {
+            if cursor.read(|(record, _)| self.see_record(record, &mut suspects))? == Piece::End {
+                break;
+            }
         }
         Ok(suspects.lost)
     }

@@ -10,7 +10,7 @@ use super::units::{PendingUnit, Run, Units};
 use crate::StoreError;
 use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
-use crate::integrity::{Checker, Piece, StoredLog};
+use crate::integrity::{Checker, LogCursor, Piece, StoredLog};
 use crate::queue::Appended;
 use crate::queues::TAILS_LIMIT_BYTES;
 use crate::record::has_queue_offset;
@@ -93,13 +93,14 @@ impl Scanner<'_> {
                 resume_at = u64::MAX;
                 continue;
             }
-            let read = |record: &MessageRecord<'_>, _: &[u8]| {
+            let mut cursor = LogCursor::new(&mut checker, at, records.rule(self.scan.last.store_timestamp));
+            let piece = cursor.read(|(record, _)| {
                 run.clear();
                 self.units.add(record, &mut run)?;
                 Ok::<_, StoreError>(self.is_out_of_order(record, &run))
-            };
-            match records.piece_at(&mut checker, at, self.scan.last.store_timestamp, read)? {
-                Piece::Record(is_out_of_order, _) => {
+            })?;
+            match piece {
+                Piece::Record(is_out_of_order) => {
                     // The record is torn, so the log ends before it.
                     if is_out_of_order? {
                         return Ok(());
@@ -107,11 +108,11 @@ impl Scanner<'_> {
                     self.append(&run)?;
                 }
                 // The blank is written again by the next append.
-                Piece::Blank(next) if records.log.files().segment_at(next).is_none() => return Ok(()),
-                Piece::Blank(next) => self.scan.end = next,
-                Piece::Damage(end) => {
-                    self.pass_damage(&mut checker, at..end)?;
-                    resume_at = end + CALM_BYTES;
+                Piece::Blank if records.log.files().segment_at(cursor.at).is_none() => return Ok(()),
+                Piece::Blank => self.scan.end = cursor.at,
+                Piece::Damage(damage) => {
+                    resume_at = damage.end + CALM_BYTES;
+                    self.pass_damage(&mut checker, damage)?;
                 }
                 Piece::End => return Ok(()),
             }

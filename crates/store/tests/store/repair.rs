@@ -315,3 +315,19 @@ fn a_follower_waits_before_a_damaged_record() {
     assert_eq!(replica.store.follow_log(0, u64::MAX, |_| true).unwrap(), record.start);
     assert!(is_repairing(replica.store.follow_log(record.start, u64::MAX, |_| true)));
 }
+
+#[test]
+fn a_position_inside_a_record_a_blank_or_damage_belongs_to_that() {
+    let replica = Replica::filled();
+    let (intact, blank, damaged) = (replica.record(3), replica.record(14).end..4096, replica.record(17));
+    replica.flip_log(damaged.end - 3, 1);
+    for piece in [&intact, &blank, &damaged] {
+        assert_eq!(replica.store.record_boundary(piece.start + 9).unwrap(), piece.start);
+    }
+    for piece in [&intact, &blank] {
+        assert_eq!(replica.store.check_log(piece.start + 9, 1).unwrap(), piece.end);
+    }
+    assert_eq!(replica.store.damage(), []);
+    assert_eq!(replica.store.check_log(damaged.start + 9, 1).unwrap(), damaged.start + 9);
+    assert_eq!(replica.store.damage(), [(Damage::Log(damaged.start, damaged.end), false)]);
+}

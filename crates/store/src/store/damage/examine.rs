@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use rocketmq_codec::message::RecordParts;
 use rocketmq_log::{LogError, with_causes};
 
-use crate::integrity::{Checker, Located, Suspect, offset_in};
+use crate::integrity::{Checker, LogCursor, Piece, Running, Suspect, offset_in};
 use crate::queue::Queue;
 use crate::queue::ext::Window;
 use crate::record::has_queue_offset;
@@ -81,7 +82,7 @@ impl MessageStore {
         let mut found = BTreeMap::new();
         // The search below may have to read all of the log, so first try the position with each of its bits flipped.
         for position in (0..63).map(|bit| 1 << bit).chain([0, i64::MIN]).map(|mask| unit.physical_offset ^ mask) {
-            if self.offset_at(&mut checker, queue, position)? == Some(offset) {
+            if checker.with_record(position, |record| self.offset_of(queue, record))?.flatten() == Some(offset) {
                 found.extend(checker.unit_at(position)?.map(|unit| (offset, unit)));
             }
         }
@@ -122,35 +123,31 @@ impl MessageStore {
         positions: Range<i64>,
         offsets: &Range<i64>,
     ) -> Result<Option<BTreeMap<i64, Unit>>, StoreError> {
-        let (integrity, mut found, mut at) = (&self.history.integrity, BTreeMap::new(), positions.start as u64);
-        let mut is_waiting = false;
-        loop {
-            at = at.max(integrity.log.start());
-            if at >= checker.log.end().min(positions.end as u64) {
-                return Ok(Some(found).filter(|found| !is_waiting || found.len() as i64 == offsets.end - offsets.start));
-            }
+        let (integrity, mut found, mut is_waiting) = (&self.history.integrity, BTreeMap::new(), false);
+        let from = (positions.start as u64).max(integrity.log.start());
+        let mut cursor = LogCursor::new(checker, from, Running::NotesDamage(integrity));
+        while cursor.at < positions.end as u64 {
             if integrity.findings.0.lock().attendant.is_none() {
                 return Ok(None);
             }
-            if let Some(offset) = self.offset_at(checker, queue, at as i64)?.filter(|offset| offsets.contains(offset)) {
+            let at = cursor.at;
+            match cursor.read(|record| self.offset_of(queue, record))? {
                 // Of two with one offset, the first is from before Apache's broker deleted the topic.
-                found.extend(checker.unit_at(at as i64)?.map(|unit| (offset, unit)));
-            }
-            at = match integrity.step(checker, at)? {
-                Located::Intact(end) => end,
-                Located::Damaged(range, damaged) => {
-                    is_waiting |= damaged.lost.is_none();
-                    range.end as u64
+                Piece::Record(Some(offset)) if offsets.contains(&offset) => {
+                    found.extend(cursor.checker.unit_at(at as i64)?.map(|unit| (offset, unit)));
                 }
-            };
+                Piece::Record(_) | Piece::Blank => {}
+                Piece::Damage(_) => is_waiting |= !integrity.findings.is_lost(at),
+                Piece::End => break,
+            }
         }
+        Ok(Some(found).filter(|found| !is_waiting || found.len() as i64 == offsets.end - offsets.start))
     }
 
-    /// The offset in a queue of the intact record at a position.
-    fn offset_at(&self, checker: &mut Checker<'_>, queue: &Queue, position: i64) -> Result<Option<i64>, LogError> {
-        let offset =
-            checker.with_record(position, |it| offset_in(queue, it).filter(|_| has_queue_offset(it.sys_flag)))?;
-        Ok(offset.flatten().filter(|_| !self.is_deleted(queue.topic(), position)))
+    /// The offset that a record has in a queue.
+    fn offset_of(&self, queue: &Queue, record: &RecordParts<'_>) -> Option<i64> {
+        let offset = offset_in(queue, record).filter(|_| has_queue_offset(record.sys_flag));
+        offset.filter(|_| !self.is_deleted(queue.topic(), record.physical_offset()))
     }
 
     /// Damage ends with its file.

@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::archive::Description;
 use crate::commit_log::MAPPED_READ_BYTES;
 use crate::integrity::{
-    Damage, DamageCounts, Located, Suspect, describe_messages, filler, is_blank, is_filler, messages_between, written,
+    Damage, DamageCounts, LogCursor, Piece, Running, Suspect, describe_messages, filler, is_blank, is_filler,
+    messages_between, written,
 };
-use crate::record::BLANK_BYTES;
+use crate::record::{BLANK_BYTES, blank};
 use crate::{MessageStore, StoreError};
 
 /// Identifies a record. Two logs that both have it have one history up to there.
@@ -73,25 +74,19 @@ impl MessageStore {
             return self.walk_log(from, max_bytes, |record| visit(Followed::Intact(record)));
         }
         let (mut checker, from) = (integrity.checker(), from.max(self.min_physical_offset()) as u64);
-        let (mut at, mut goes_on) = (from, true);
-        while goes_on && at < checker.log.end().min(from.saturating_add(max_bytes)) {
-            let seen = checker
-                .with_record(at as i64, |record| (record.record.len() as u64, visit(Followed::Intact(record))))?;
-            (at, goes_on) = match seen {
-                Some((size, goes_on)) => (at + size, goes_on),
-                None => match integrity.step(&mut checker, at)? {
-                    Located::Intact(end) => (end, true),
-                    Located::Damaged(..) if at > from => (at, false),
-                    Located::Damaged(range, _) => {
-                        integrity.findings.meet_once(at as i64)?;
-                        let mut goes_on = true;
-                        checker
-                            .read_remains(at..range.end as u64, |record| goes_on &= visit(Followed::Lost(record)))?;
-                        (range.end as u64, goes_on)
-                    }
-                },
-            };
+        let (mut cursor, mut goes_on) = (LogCursor::new(&mut checker, from, Running::NotesDamage(integrity)), true);
+        while goes_on && cursor.at < from.saturating_add(max_bytes) {
+            let at = cursor.at;
+            match cursor.read(|record| goes_on = visit(Followed::Intact(record)))? {
+                Piece::Record(()) | Piece::Blank => {}
+                Piece::Damage(damage) if at == from => {
+                    integrity.findings.meet_once(at as i64)?;
+                    cursor.checker.read_remains(at..damage.end, |record| goes_on &= visit(Followed::Lost(record)))?;
+                }
+                Piece::Damage(_) | Piece::End => (cursor.at, goes_on) = (at, false),
+            }
         }
+        let at = cursor.at;
         drop(checker);
         integrity.log.files().release_maps(MAPPED_READ_BYTES);
         self.while_open(|| Ok(at.min(integrity.log.end()) as i64))
@@ -161,24 +156,25 @@ impl MessageStore {
     /// The intact records from `start` on that end by `end`, up to about `max_bytes`, for another replica's repair.
     pub fn read_intact(&self, start: i64, end: i64, max_bytes: usize) -> Result<Vec<u8>, StoreError> {
         self.while_open(|| {
-            let (mut checker, mut at, mut bytes) = (self.history.integrity.checker(), start.max(0) as u64, Vec::new());
-            while (at as i64) < end && bytes.len() < max_bytes {
-                // The other replica has yet to archive what this one has.
-                if at < self.commit_log.log.start() {
+            let (integrity, mut bytes) = (&self.history.integrity, Vec::new());
+            let mut checker = integrity.checker();
+            let mut cursor = LogCursor::new(&mut checker, start.max(0) as u64, Running::EndsAtDamage);
+            while (cursor.at as i64) < end && bytes.len() < max_bytes {
+                let (at, taken) = (cursor.at, bytes.len());
+                if at < integrity.log.start() {
+                    // The other replica has yet to archive what this one has.
                     let mut record = Vec::new();
-                    let archive = &self.history.archive;
-                    let is_there = archive.record_at(&self.history.integrity.findings, at as i64, &mut record)?;
-                    if !is_there || at as i64 + record.len() as i64 > end {
-                        break;
+                    if self.history.archive.record_at(&integrity.findings, at as i64, &mut record)? {
+                        cursor.at += record.len() as u64;
+                        bytes.append(&mut record);
                     }
-                    at += record.len() as u64;
-                    bytes.append(&mut record);
-                    continue;
+                } else if cursor.read(|record| bytes.extend_from_slice(record.record))? == Piece::Blank {
+                    bytes.extend(blank(cursor.at - at));
                 }
-                let Some(next) = checker.end_of(at)?.filter(|next| *next as i64 <= end) else { break };
-                let len = if next == checker.log.next_segment(at) { BLANK_BYTES } else { (next - at) as usize };
-                checker.log.with_bytes(at, len, |piece| bytes.extend_from_slice(piece))?;
-                at = next;
+                if cursor.at == at || cursor.at as i64 > end {
+                    bytes.truncate(taken);
+                    break;
+                }
             }
             Ok(bytes)
         })
@@ -248,20 +244,22 @@ impl MessageStore {
     /// Checks about `max_bytes` of the log from `position` on, and returns up to where it may be [sent](Self::read_log) to a replica. That
     /// is `position` while damage there waits for its repair.
     pub fn check_log(&self, position: i64, max_bytes: usize) -> Result<i64, StoreError> {
-        let mut checker = self.history.integrity.checker();
+        let integrity = &self.history.integrity;
+        let mut checker = integrity.checker();
         // What is not flushed has not come from the disk.
         if position >= self.flushed_physical_offset() {
             return Ok(position.max(checker.log.end() as i64));
         }
-        let (mut at, end) = (position.max(0) as u64, checker.log.end().min(position as u64 + max_bytes as u64));
-        while at < end {
-            at = match self.history.integrity.step(&mut checker, at)? {
-                Located::Intact(next) => next,
-                Located::Damaged(range, damaged) if damaged.lost.is_some() => range.end as u64,
-                Located::Damaged(..) => break,
-            };
+        let mut cursor = LogCursor::new(&mut checker, position.max(0) as u64, Running::NotesDamage(integrity));
+        while cursor.at < position as u64 + max_bytes as u64 {
+            let at = cursor.at;
+            match cursor.skip()? {
+                Piece::Record(()) | Piece::Blank => {}
+                Piece::Damage(_) if integrity.findings.is_lost(at) => {}
+                Piece::Damage(_) | Piece::End => return Ok(at as i64),
+            }
         }
-        Ok(at as i64)
+        Ok(cursor.at as i64)
     }
 
     /// The first range of the log that is lost and overlaps this one.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use crate::archive::Object;
-use crate::integrity::Located;
+use crate::integrity::{LogCursor, Running};
 use crate::queue::Queue;
 use crate::unit::UNIT_BYTES;
 use crate::{MessageStore, StoreError};
@@ -61,12 +61,11 @@ impl MessageStore {
         let (integrity, mut checker) = (&self.history.integrity, self.history.integrity.checker());
         *log = log.start.max(integrity.log.start())..log.end.min(checker.log.end());
         let from = log.start;
-        while log.start < log.end.min(from + max_bytes) {
-            log.start = match integrity.step(&mut checker, log.start)? {
-                Located::Intact(end) => end,
-                Located::Damaged(range, _) => range.end as u64,
-            };
+        let mut cursor = LogCursor::new(&mut checker, from, Running::NotesDamage(integrity));
+        while cursor.at < log.end.min(from + max_bytes) {
+            cursor.skip()?;
         }
+        log.start = cursor.at;
         Ok(log.start - from)
     }
 
