@@ -193,25 +193,6 @@ impl AccessControl {
         self.version.load(Ordering::Acquire)
     }
 
-    /// All users and policies for a slave of an earlier release, encrypted for the nodes' pair that `requester` signed with. Such a
-    /// slave needs that pair in its table too.
-    pub fn export(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
-        let file = self.file.lock();
-        let pair = self.nodes.pair_for(requester)?;
-        // An earlier release knows no versions of sets.
-        let mut users = Users { differences: Default::default(), ..Users::clone(&self.users()) };
-        if users.get(&pair.name).is_some_and(|user| user.is_node) {
-            users.insert(User::new(&pair.name, &pair.password, true).map_err(SecurityError::Settings)?);
-        }
-        self.nodes.seal(encode(&users, &file.imported), requester)
-    }
-
-    /// Replaces all users and policies by the master's [`export`](Self::export), and returns whether they differed. Blocks.
-    pub fn replace(&self, exported: &[u8]) -> Result<bool, SecurityError> {
-        let content = parse(&self.nodes.unseal(exported)?).map_err(unreadable)?;
-        self.adopt(&mut self.file.lock(), Part { scope: Scope::Range { after: String::new(), last: None }, content })
-    }
-
     /// The selected users with their policies, encrypted for the nodes' pair that `requester` signed with. The nodes' own users are
     /// not among them.
     ///

@@ -218,7 +218,7 @@ impl Broker {
             outgoing_tls,
             fs: Arc::clone(fs),
             loops: Arc::clone(loops),
-            has_had_slave: false.into(),
+            was_linked_since_start: false.into(),
             registered_run: Default::default(),
         });
         if let Some(take_over) = &take_over {

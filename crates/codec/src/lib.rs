@@ -16,6 +16,7 @@ mod excerpt;
 mod frame;
 pub mod header;
 pub mod json;
+pub mod level;
 pub mod message;
 pub mod properties;
 mod refusal;

@@ -89,16 +89,13 @@ fn one_name_with_two_passwords_is_reported_and_takes_over_no_account() {
 fn the_table_is_sealed_for_the_pair_of_the_slave_and_for_no_other_super_user() {
     let master = node(&["nodes:old", "nodes:new"]);
     master.apply(&Change::CreateUser(user("shop")), None).unwrap();
-    let exported = |pair| master.export(&sign_in(&master, pair).unwrap()).unwrap();
+    let all = Selection::After(String::new());
+    let exported = |pair| master.export_users(&all, &sign_in(&master, pair).unwrap()).unwrap().sealed;
     let slave = node(&["nodes:new"]);
-    assert!(slave.replace(&exported("nodes:old")).is_err());
-    assert_eq!([(); 2].map(|()| slave.replace(&exported("nodes:new")).unwrap()), [true, false]);
+    assert!(slave.adopt_users(&exported("nodes:old")).is_err());
+    assert_eq!([(); 2].map(|()| slave.adopt_users(&exported("nodes:new")).unwrap()), [true, false]);
     assert!(sign_in(&slave, "shop:user-secret").is_some() && sign_in(&slave, "nodes:old").is_none());
-    assert!(node(&["root:root-secret"]).replace(&exported("root:root-secret")).is_err());
-    // A slave of an earlier release has its pair only from the table, like one that knows it under another name.
-    let earlier = node(&["unrelated:new"]);
-    earlier.replace(&exported("nodes:new")).unwrap();
-    assert!(sign_in(&earlier, "nodes:new").is_some());
+    assert!(node(&["root:root-secret"]).adopt_users(&exported("root:root-secret")).is_err());
 }
 
 #[test]

@@ -53,12 +53,12 @@ pub struct Progress {
     /// The time of the master's last backup, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ms: Option<i64>,
-    /// The time by which the master lets messages expire; `None` while it lets none, and from an earlier release.
+    /// The time by which the master lets messages expire; `None` while it lets none, and from Apache's.
     #[serde(default)]
     pub expiry_ms: Option<i64>,
     /// Topic, queue id and next offset of each queue, if they were requested. No record shows them once all messages have expired.
     pub queue_ends: Vec<(String, i32, i64)>,
-    /// How many replica groups the master's node runs; 0 for one, and from an earlier release.
+    /// How many replica groups the master's node runs; 0 for one, and from Apache's.
     #[serde(default)]
     pub replica_groups: usize,
     /// The master's disk is above its limit.

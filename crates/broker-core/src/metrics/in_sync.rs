@@ -35,7 +35,16 @@ pub fn cause_of_no_role(core: &Core) -> Option<String> {
     if core.meta.broker_id().is_some() {
         return None;
     }
-    core.stats.health.services().into_iter().find(|(service, _)| *service == "controller")?.1
+    stall_of(core, "controller")
+}
+
+/// Why this slave does not copy its master, once that has lasted for a moment.
+pub fn cause_of_no_copy(core: &Core) -> Option<String> {
+    stall_of(core, "replication")
+}
+
+fn stall_of(core: &Core, wanted: &str) -> Option<String> {
+    core.stats.health.services().into_iter().find(|(service, _)| *service == wanted)?.1
 }
 
 /// Records the controller's response to a poll, once replica `id` has acted on it.

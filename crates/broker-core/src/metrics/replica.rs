@@ -1,10 +1,7 @@
 //! This broker as a replica, for slaves, controllers and tools.
 
-use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hasher};
-
+use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{EpochEntry, EpochEntryCache};
-use rocketmq_codec::{Refusal, json};
 use serde::Serialize;
 
 use crate::context::Core;
@@ -60,29 +57,18 @@ pub struct MasterInfo<'a> {
     pub cluster_id: Option<String>,
     /// How much of the commit log is on disk.
     pub flushed_offset: i64,
-    /// Changes with the tables and the users, for slaves that poll them.
-    pub tables_version: i64,
 }
 
 impl<'a> MasterInfo<'a> {
     /// Fails without a replication port.
-    pub fn of(Core { meta, store, .. }: &'a Core, users_version: impl Serialize) -> Result<Self, Refusal> {
+    pub fn of(Core { meta, store, .. }: &'a Core) -> Result<Self, Refusal> {
         let ha_address = meta.ha_address.get().ok_or_else(|| {
             Refusal::system_error("this broker has no replication port: set brokerRole=ASYNC_MASTER or SYNC_MASTER")
         })?;
-        let mut version = DefaultHasher::new();
-        version.write(&json::to_vec(&(
-            meta.topics.data_version(),
-            meta.groups.data_version(),
-            meta.request_modes.snapshot(),
-            meta.static_topics.all(),
-            users_version,
-        )));
         Ok(Self {
             ha_address,
             cluster_id: meta.cluster_id.lock().clone(),
             flushed_offset: store.flushed_physical_offset(),
-            tables_version: version.finish().cast_signed(),
         })
     }
 }
@@ -134,11 +120,6 @@ pub fn epochs(core: &Core) -> Result<EpochEntryCache, Refusal> {
         epoch_list,
         max_offset,
     })
-}
-
-/// The deleted topics, each with the end of the commit log at its deletion.
-pub fn deletions(core: &Core) -> BTreeMap<String, i64> {
-    core.store.deletions()
 }
 
 /// The master's latest timer checkpoint, in Apache's format.

@@ -58,8 +58,8 @@ pub(super) fn time_for_slaves(core: &Core) -> Option<i64> {
 /// The master's time applies only to the records before the end that its log had at that time. The master has decided
 /// nothing about the later ones, and a longer retention may be among them.
 pub(super) fn of_master(progress: &Progress) -> Expiry {
-    // A master that sends no cutoffs has no archive, and never says when archived messages expire. If this slave waited
-    // for that, its own archive would grow for ever.
+    // Apache's master sends no cutoffs. It has no archive, and never says when archived messages expire. If this slave
+    // waited for that, its own archive would grow for ever.
     if progress.cutoffs.is_none() {
         return Expiry::OwnClock;
     }

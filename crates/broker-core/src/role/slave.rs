@@ -87,7 +87,7 @@ impl Runtime {
         replay::catch_up(&self.core.writer).map_err(|refusal| refusal.remark)
     }
 
-    /// For the slave of a master without a change log: its tables are newer than the records of earlier masters.
+    /// For a slave of Apache's master, whose tables are newer than the change records of the masters before it.
     pub fn skip_changes(&self) {
         self.core.meta.set_change_position(self.core.store.max_physical_offset());
     }

@@ -50,7 +50,7 @@ pub fn build(core: &Core, part: &str, connection: u64, body: &[u8]) -> std::io::
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tables {
-    /// They have every change before this position of the commit log; `None` from a master without a change log.
+    /// They have every change before this position of the commit log; `None` from Apache's master.
     pub position: Option<i64>,
     /// Tells a slave whether its log is a copy of this master's, even if the two no longer overlap.
     pub log_id: Option<String>,
@@ -67,13 +67,13 @@ pub struct Tables {
     pub groups: SubscriptionGroupWrapper,
     /// Whether groups pull or pop.
     pub modes: RequestModeFile,
-    /// `None` from a master of a release without schedules.
+    /// `None` from Apache's master.
     #[serde(default)]
     pub schedules: Option<ScheduleTable>,
-    /// `None` from a master of a release without quotas.
+    /// `None` from Apache's master.
     #[serde(default)]
     pub quotas: Option<(QuotaTable, CreatorTable)>,
-    /// Whether the master can send its lite topics.
+    /// A slave of 0.6.0 asks for the states that follow from the log only if this is set.
     #[serde(default)]
     pub knows_lite: bool,
 }

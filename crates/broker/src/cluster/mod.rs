@@ -15,6 +15,7 @@ pub(crate) mod replication;
 mod route_waiters;
 pub(crate) mod site;
 mod slave;
+pub(crate) mod slave_level;
 pub(crate) mod state;
 mod store_identity;
 pub(crate) mod survey;

@@ -39,8 +39,8 @@ impl<'n> Peers<'n> {
         }
         addresses.remove(&node.core.meta.advertised().address());
         // Apache's sample file for a single broker names the role of an asynchronous master.
-        let may_be_alone =
-            node.config.fixed_role() == Some(BrokerRole::AsyncMaster) && !node.has_had_slave.load(Ordering::Relaxed);
+        let may_be_alone = node.config.fixed_role() == Some(BrokerRole::AsyncMaster)
+            && !node.was_linked_since_start.load(Ordering::Relaxed);
         let is_complete = known.is_some() || !node.config.controller_mode && (may_be_alone || !addresses.is_empty());
         Self { node, client, addresses, is_complete }
     }
@@ -67,7 +67,7 @@ impl<'n> Peers<'n> {
         }
     }
 
-    /// The response is empty if the replica has nothing to give, as Apache's broker and earlier releases do.
+    /// The response is empty if the replica has nothing to give, as Apache's broker does.
     pub(super) async fn request(&self, address: &str, wanted: Wanted) -> Attempt<Vec<u8>> {
         let meta = &self.node.core.meta;
         let (broker_name, cluster_id) = (meta.config().broker_name.clone(), meta.cluster_id.lock().clone());

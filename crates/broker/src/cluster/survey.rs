@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::cluster::{ClusterView, ControllerState};
-use rocketmq_broker_core::metrics::in_sync::{cause_of_no_role, check_in_sync};
+use rocketmq_broker_core::metrics::in_sync::{cause_of_no_copy, cause_of_no_role, check_in_sync};
 use rocketmq_codec::body::{BrokerReplicasInfo, ReplicasInfo};
 use rocketmq_codec::request_code::{
     CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_STATUS, CONTROLLER_GET_SYNC_STATE_DATA,
@@ -61,16 +61,19 @@ pub(crate) async fn node_readiness(core: &Arc<Core>, client: &Weak<Client>) -> R
         core,
         views
             .iter()
-            .map(|(core, view)| (core, view.readiness(core).map_err(|reason| with_lack_of_role(core, reason))))
+            .map(|(core, view)| (core, view.readiness(core).map_err(|reason| with_cause(core, reason))))
             .collect(),
     )
 }
 
-/// Adds why the controllers give the broker no role, such as that they refuse its credentials.
-fn with_lack_of_role(core: &Core, reason: String) -> String {
-    match cause_of_no_role(core) {
-        Some(cause) => format!("{reason}; it has no role, because {cause}"),
-        None => reason,
+/// Adds why the broker has no role or does not copy its master, such as that a peer refuses it.
+fn with_cause(core: &Core, reason: String) -> String {
+    if let Some(cause) = cause_of_no_role(core) {
+        return format!("{reason}; it has no role, because {cause}");
+    }
+    match cause_of_no_copy(core) {
+        Some(cause) if !reason.contains(&cause) => format!("{reason}; it {cause}"),
+        _ => reason,
     }
 }
 
@@ -125,7 +128,7 @@ async fn state_of(client: &Client, address: &str) -> ControllerState {
     }
 }
 
-/// Apache's controllers, and those of earlier releases, report only who leads.
+/// Apache's controllers report only who leads.
 async fn state_by_metadata(client: &Client, address: &str) -> ControllerState {
     match client.invoke(address, CONTROLLER_GET_METADATA_INFO, &(), &[], TIMEOUT).await {
         Err(_) => ControllerState::Unreachable,
@@ -138,7 +141,7 @@ async fn state_by_metadata(client: &Client, address: &str) -> ControllerState {
     }
 }
 
-async fn group_at(client: &Client, address: &str, broker_name: &str) -> Option<ReplicasInfo> {
+pub(super) async fn group_at(client: &Client, address: &str, broker_name: &str) -> Option<ReplicasInfo> {
     groups_at(client, address, &[broker_name.to_owned()], TIMEOUT).await?.remove(broker_name)
 }
 

@@ -70,7 +70,7 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
 pub(super) fn get_broker_runtime_info(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
     let mut table = runtime_info(core)?;
     table.insert("stateKeeper".to_owned(), front.state.keeper());
-    table.extend(front.state.check_fields().map(|(key, value)| (key.to_owned(), value)));
+    table.extend(front.state.announcement().map(|(key, value)| (key.to_owned(), value)));
     if let Err(refusal) = check_protected(core) {
         table.insert("keptOut".to_owned(), refusal.remark);
     }

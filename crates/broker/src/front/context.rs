@@ -23,6 +23,7 @@ use super::session_quotas::{SessionQuotas, SlowedOneways};
 
 use super::snapshots::Snapshots;
 use crate::cluster::master_location::MasterLocation;
+use crate::cluster::slave_level::RefusedSlaves;
 use crate::cluster::state::ClusterState;
 use crate::identity::Identity;
 use crate::outgoing::Outgoing;
@@ -41,6 +42,7 @@ pub(crate) struct Front {
     pub(crate) state: Arc<ClusterState>,
     pub(super) audit: Arc<AuditLog>,
     pub(super) snapshots: Snapshots,
+    pub(super) refused_slaves: Arc<RefusedSlaves>,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
@@ -73,6 +75,7 @@ impl Front {
             state,
             audit,
             snapshots: Snapshots::default(),
+            refused_slaves: Arc::default(),
             role_hint: Arc::default(),
             client_calls,
             refused_oneways,

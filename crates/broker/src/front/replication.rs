@@ -1,5 +1,7 @@
 //! Requests of slaves, controllers and tools about replication: 60, 906, 907, 1007, 1008, 21007.
 
+use std::sync::Arc;
+
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::replica::{self, MasterInfo};
 use rocketmq_broker_core::ops::admin::cluster::with_record;
@@ -7,9 +9,13 @@ use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::header::CLUSTER_ID_FIELD;
-use rocketmq_codec::{Refusal, excerpt, json, response_code};
+use rocketmq_codec::level::{BelowFloor, FIELDS_FOR_LEVEL_6, LEVEL_FIELD};
+use rocketmq_codec::{FrameWriter, Refusal, excerpt, json, response_code};
 use rocketmq_env::panics::FaultDomain;
-use rocketmq_remoting::reply::{Handled, field, succeed, succeed_empty, succeed_with_body, succeed_with_json};
+use rocketmq_remoting::reply::{
+    Handled, Responder, field, succeed, succeed_empty, succeed_with_body, succeed_with_json,
+};
+use rocketmq_remoting::task::spawn;
 
 use super::context::{Call, Front};
 use super::snapshots;
@@ -30,8 +36,7 @@ pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_empty(request, out)
 }
 
-/// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion`, the
-/// deletions and the parts with users are for slaves of earlier releases.
+/// Tells a slave where to connect, or with the field `part` gives it something that Apache's broker does not have.
 pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
     let Call { front, core, connection, request, user, .. } = call;
     let access = &front.access;
@@ -53,43 +58,59 @@ pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
     if !core.is_master() {
         return Err(core.not_master());
     }
-    let super_user = || {
-        let refusal = || Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the users");
-        user.filter(|user| user.is_super()).ok_or_else(refusal)
-    };
     match request.ext.get("part") {
+        None | Some("address") => describe_master(call),
         Some(part) if snapshot::is_part(part) => {
-            return front
-                .snapshots
-                .page(connection, request, call.out, || snapshot::build(core, part, connection.id(), request.body));
+            let build = || snapshot::build(core, part, connection.id(), request.body);
+            front.snapshots.page(connection, request, call.out, build)
         }
-        Some("selectedUsers") => return snapshots::users(access, request, call.out, super_user()?),
         Some("archive") => {
             may_copy_messages()?;
-            return snapshots::read_store(core, request, call.out, ArchiveRequest::serve);
+            snapshots::read_store(core, request, call.out, ArchiveRequest::serve)
         }
-        _ => {}
+        // A slave that is too old gets this far if its master could not ask it for its release.
+        Some(part) => Err(Refusal::system_error(format_args!("there is no part {}; {BelowFloor}", excerpt(part)))),
     }
-    let master = MasterInfo::of(core, access.version())?;
-    let body = match request.ext.get("part") {
-        Some("deletions") => json::to_vec(&replica::deletions(core)),
-        Some("users") => access.export(super_user()?).map_err(Refusal::system_error)?,
-        _ => Vec::new(),
-    };
-    succeed(request, call.out, |frame| {
-        frame.ext_str("masterHaAddress", master.ha_address);
-        master.cluster_id.as_deref().inspect(|id| frame.ext_str(rocketmq_codec::header::CLUSTER_ID_FIELD, id));
-        frame.ext_str("masterAddress", &core.advertised().address());
-        frame.ext_i64("masterFlushOffset", master.flushed_offset);
-        frame.ext_i64("tablesVersion", master.tables_version);
-        frame.ext_bool("hasChangeLog", true);
-        frame.ext_bool("hasArchive", true);
-        frame.ext_bool("keepsClusterState", front.state.is_keeper());
-        frame.ext_bool("acceptsForwarded", true);
-        frame.ext_bool("authenticationEnabled", access.config().authentication_enabled);
-        front.state.check_fields().iter().for_each(|(key, value)| frame.ext_str(key, value));
-        frame.begin_body().extend_from_slice(&body);
-    })
+}
+
+/// Responds with [`master_fields`], unless the request is from a slave that is too old.
+fn describe_master(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
+    let fields = master_fields(front, core)?;
+    let write = move |frame: &mut FrameWriter<'_>| fields.iter().for_each(|(key, value)| frame.ext_str(key, value));
+    // Apache's slave names no part.
+    if request.ext.get("part").is_none() || request.ext.get(LEVEL_FIELD).is_some() {
+        return succeed(request, out, write);
+    }
+    let id = field(request, "brokerId")?.parse().map_err(Refusal::system_error)?;
+    let slot = front.state.relayed.take_slot()?;
+    let nodes = front.state.client().map_err(Refusal::system_error)?;
+    let name_servers = front.name_server_client.upgrade().ok_or_else(|| core.not_master())?;
+    let (refused, config) = (Arc::clone(&front.refused_slaves), Arc::clone(&core.config()));
+    let responder = Responder::of(connection, request);
+    spawn(async move {
+        match refused.check(&config, id, &nodes, &name_servers).await {
+            Ok(()) => responder.send(&responder.frame(response_code::SUCCESS, None, write)),
+            Err(refusal) => responder.refuse(&refusal),
+        }
+        drop(slot);
+    });
+    Ok(())
+}
+
+/// Only the fields that start with `master` are Apache's.
+fn master_fields(front: &Front, core: &Core) -> Result<Vec<(&'static str, String)>, Refusal> {
+    let master = MasterInfo::of(core)?;
+    let mut fields = vec![
+        ("masterHaAddress", master.ha_address.to_owned()),
+        ("masterAddress", core.advertised().address()),
+        ("masterFlushOffset", master.flushed_offset.to_string()),
+        ("keepsClusterState", front.state.is_keeper().to_string()),
+        ("authenticationEnabled", front.access.config().authentication_enabled.to_string()),
+    ];
+    fields.extend(master.cluster_id.map(|id| (CLUSTER_ID_FIELD, id)));
+    fields.extend(front.state.announcement());
+    fields.extend(FIELDS_FOR_LEVEL_6.map(|(key, value)| (key, value.to_owned())));
+    Ok(fields)
 }
 
 /// The latest take-over of this broker's log, or nothing.

@@ -83,7 +83,6 @@ pub(super) fn cluster_change(_: &Core, request: &Command<'_>) -> Option<Lane> {
 pub(super) fn replica_part(_: &Core, request: &Command<'_>) -> Option<Lane> {
     match request.ext.get("part")? {
         "progress" => Some(Lane::Replication),
-        "users" | "selectedUsers" => Some(Lane::Users),
         "repair" | "archive" => Some(Lane::Copies),
         part => snapshot::is_part(part).then_some(Lane::Copies),
     }

@@ -4,11 +4,10 @@
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
-use rocketmq_auth::{AccessControl, Selection, User};
 use rocketmq_broker_core::context::Core;
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Handled, field, json_body, succeed, succeed_with_body};
+use rocketmq_remoting::reply::{Handled, field, succeed, succeed_with_body};
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Snapshots of more than one page that are kept at a time.
@@ -71,19 +70,4 @@ pub(super) fn read_store<T: serde::de::DeserializeOwned>(
 ) -> Handled {
     let wanted: T = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
     succeed_with_body(request, out, &serve(&wanted, core)?)
-}
-
-/// Responds with the users that the body names, or with the page `after` a name and the `next` such name. They are
-/// encrypted.
-pub(super) fn users(access: &AccessControl, request: &Command<'_>, out: &mut Vec<u8>, requester: &User) -> Handled {
-    let selection = match request.ext.get("after") {
-        Some(name) => Selection::After(name.to_owned()),
-        None if request.body.is_empty() => Selection::After(String::new()),
-        None => Selection::Names(json_body(request)?),
-    };
-    let users = access.export_users(&selection, requester).map_err(Refusal::system_error)?;
-    succeed(request, out, |frame| {
-        users.next.iter().for_each(|next| frame.ext_str("next", next));
-        frame.begin_body().extend_from_slice(&users.sealed);
-    })
 }

@@ -121,7 +121,7 @@ impl<S: Service> Opening<'_, S> {
         while let Some(response) = responses.next().await {
             match response {
                 Ok(Onward { has_broker: Some(false), .. }) => {}
-                // An earlier release does not say, and its brokers have to stay reachable during an upgrade.
+                // A node of 0.6.0 does not say, and its brokers have to stay reachable during an upgrade.
                 Ok(_) => return Ok(()),
                 Err(error) => failure = Some(error),
             }

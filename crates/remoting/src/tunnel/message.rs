@@ -29,7 +29,7 @@ pub(crate) enum Message {
     },
     Challenge {
         nonce: String,
-        /// Whether the target is a broker in this server's process. Earlier releases do not say.
+        /// Whether the target is a broker in this server's process. 0.6.0 does not say.
         #[serde(default)]
         has_broker: Option<bool>,
     },

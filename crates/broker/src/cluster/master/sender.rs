@@ -79,7 +79,7 @@ impl<'n> Sender<'n> {
         let link = Link::new(peer, broker_id, slave.is_some_and(|slave| slave.is_learner), acked, position);
         let link = node.core.writer.replicas.open_link(link).ok_or(NOT_MASTER)?;
         link.acked(acked)?;
-        node.has_had_slave.store(true, Ordering::Relaxed);
+        node.was_linked_since_start.store(true, Ordering::Relaxed);
         tracing::info!(%peer, broker_id, position, "a slave has connected");
         Ok(Self { node, stream, link, epochs, position, checked: position, confirmed: -1, flush_requested: 0 })
     }

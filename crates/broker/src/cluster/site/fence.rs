@@ -110,7 +110,7 @@ async fn record_told(node: &Node, former: &Former) {
 }
 
 /// Asks a controller for its brokers without stopping it. The response to the request that stops it has them too, but
-/// if that is lost, it cannot be asked again. A controller of an earlier release refuses this request.
+/// if that is lost, it cannot be asked again. A controller that refuses this request names none.
 async fn brokers_of(node: &Node, client: &Client, former: &Former) -> Vec<String> {
     let fields = Fields(&[(CLUSTER_ID_FIELD, &former.cluster_id)]);
     loop {

@@ -63,7 +63,7 @@ impl<'a> ArchiveCopy<'a> {
         let master_start = core.writer.replicas.upstream.lock().log_start;
         let from = copied_to.filter(|_| !is_incomplete);
         let is_due = own_start > 0 && from.is_none_or(|from| own_start.min(master_start) > from);
-        if let Some(api) = self.api.filter(|api| is_due && api.has_archive && !config.from_last_file) {
+        if let Some(api) = self.api.filter(|api| is_due && api.is_native && !config.from_last_file) {
             *copied_to =
                 Some(copy_objects(self.node, from.unwrap_or(0)..own_start, |wanted| request(api, wanted)).await?);
         }

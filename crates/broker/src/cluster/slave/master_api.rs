@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use rocketmq_codec::level::{LEVEL_FIELD, Level};
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
 use rocketmq_codec::response_code;
 use rocketmq_codec::{Head, json};
 use rocketmq_remoting::{ByteStream, Client, OwnedCommand};
 use serde::de::DeserializeOwned;
 
-use crate::cluster::calls::{Attempt, parsed, successful};
+use crate::cluster::calls::{Attempt, level_of, parsed, successful};
 use crate::cluster::frames::{COMPRESSION_FIELD, GREETING};
 use crate::cluster::node::Node;
 use crate::fields::Fields;
@@ -20,21 +21,17 @@ pub(super) struct MasterApi {
     pub(super) address: String,
     own_id: String,
     pub(super) ha_address: String,
-    /// It is this project's broker, and has the extensions of request 906.
+    /// It is this project's broker: it has the parts of request 906, a change log and an archive, and accepts forwarded
+    /// requests.
     pub(super) is_native: bool,
-    /// It writes the changes of its tables to the log.
-    pub(super) has_change_log: bool,
-    pub(super) has_archive: bool,
     pub(super) authenticates: bool,
-    /// Whether it is the keeper; `None` for Apache's broker and earlier releases.
-    pub(super) keeps_cluster_state: Option<bool>,
-    pub(super) accepts_forwarded: bool,
+    pub(super) is_keeper: bool,
     /// How many were requested. Locked during each, because the master keeps one for a connection.
     snapshots: tokio::sync::Mutex<u64>,
 }
 
 impl MasterApi {
-    /// Asks the master for its replication port.
+    /// Asks the master for its replication port. Fails if the master is too old, before anything has changed here.
     pub(super) async fn connect(node: &Node, address: &str, own_id: i64) -> Attempt<Self> {
         let client = node.client(node.access.config().inner_credentials.as_ref());
         let mut api = Self {
@@ -43,31 +40,29 @@ impl MasterApi {
             own_id: own_id.to_string(),
             ha_address: String::new(),
             is_native: false,
-            has_change_log: false,
-            has_archive: false,
             authenticates: false,
-            keeps_cluster_state: None,
-            accepts_forwarded: false,
+            is_keeper: false,
             snapshots: 0.into(),
         };
-        let info = api.call(EXCHANGE_BROKER_HA_INFO, &[("brokerId", &api.own_id), ("part", "address")], &[]).await?;
+        let fields = [("brokerId", &*api.own_id), ("part", "address"), (LEVEL_FIELD, &Level::OWN.to_string())];
+        let info = api.call(EXCHANGE_BROKER_HA_INFO, &fields, &[]).await?;
         if info.code == response_code::NO_PERMISSION {
             node.state.learn_checks(&info, true);
         }
         let info = successful(EXCHANGE_BROKER_HA_INFO, info)?;
         crate::cluster::store_identity::check_master(node, &info)?;
         api.ha_address = parsed(&info, "masterHaAddress").ok_or("it is not the master")?;
-        api.is_native = info.ext_field("tablesVersion").is_some();
-        api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
-        api.has_archive = parsed(&info, "hasArchive") == Some(true);
+        if let Some(level) = level_of(&info) {
+            level.check()?;
+            api.is_native = true;
+        }
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);
+        api.is_keeper = parsed(&info, "keepsClusterState") == Some(true);
         node.state.learn_checks(&info, api.authenticates);
-        api.keeps_cluster_state = parsed(&info, "keepsClusterState");
-        api.accepts_forwarded = parsed(&info, "acceptsForwarded") == Some(true);
         Ok(api)
     }
 
-    /// Writes the greeting of a link, unless the master does not know greetings or learns nothing from it.
+    /// Writes the greeting of a link, unless the master is Apache's or learns nothing from it.
     pub(super) fn greet(&self, node: &Node, stream: &mut ByteStream) -> Attempt {
         let (has_handshake, wants_compression) =
             (node.config.controller_mode, node.core.meta.config().wire_compression);
@@ -86,16 +81,12 @@ impl MasterApi {
     }
 
     /// Request 906. `part` selects the body of a native master's response.
-    pub(super) async fn ha_info(&self, part: &str) -> Attempt<OwnedCommand> {
-        self.ha_part(part, &[], &[]).await
-    }
-
     pub(super) async fn ha_part(&self, part: &str, fields: &[(&str, &str)], body: &[u8]) -> Attempt<OwnedCommand> {
         let fields = [&[("brokerId", &*self.own_id), ("part", part)], fields].concat();
         successful(EXCHANGE_BROKER_HA_INFO, self.call(EXCHANGE_BROKER_HA_INFO, &fields, body).await?)
     }
 
-    /// A part that comes in pages, from a master with a change log.
+    /// A part that comes in pages.
     pub(super) async fn snapshot<T: DeserializeOwned>(&self, part: &str) -> Attempt<T> {
         Ok(serde_json::from_slice(&self.snapshot_bytes(part, &[]).await?)?)
     }

@@ -58,12 +58,12 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     };
     // It could miss revocations, and as a member of the in-sync set it would count as one that can take over.
     check_protected(node.runtime.core()).map_err(|refusal| refusal.remark)?;
-    node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.accepts_forwarded)));
+    node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.is_native)));
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(node, api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
     let master_end = snapshot.progress.as_ref().map(|progress| progress.log_end);
-    let mut gate = Gate::new(&node.runtime, snapshot.knows_lite(), master_end);
+    let mut gate = Gate::new(&node.runtime, snapshot.tables.is_some(), master_end);
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
     let archive = ArchiveCopy::new(node, api.as_ref());

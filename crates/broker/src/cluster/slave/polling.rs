@@ -1,6 +1,6 @@
-//! Polls the whole tables of a master without a change log: Apache's broker, or an earlier release (`SlaveSynchronize`).
+//! Polls the whole tables of Apache's master, which has no change log (`SlaveSynchronize`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use rocketmq_broker_core::meta::offsets::OffsetTables;
@@ -22,8 +22,8 @@ use crate::cluster::node::Node;
 
 #[derive(Default)]
 pub(super) struct Polling {
-    /// The version of the copied tables. Locked during a copy, so that an older one cannot overtake it.
-    version: tokio::sync::Mutex<Option<String>>,
+    /// Locked during a copy, so that an older one cannot overtake it.
+    copying: tokio::sync::Mutex<()>,
     /// Queues that were looked up since the last round.
     looked_up: Mutex<BTreeSet<(String, i32)>>,
 }
@@ -34,13 +34,9 @@ impl Polling {
         self.refresh(node, api).await
     }
 
-    /// Copies topics, groups, request modes and users, unless they are known to be current.
+    /// Copies topics, groups and request modes.
     async fn refresh(&self, node: &Node, api: &MasterApi) -> Attempt {
-        let mut known = self.version.lock().await;
-        let version = if api.is_native { parsed(&api.ha_info("version").await?, "tablesVersion") } else { None };
-        if version.is_some() && version == *known {
-            return Ok(());
-        }
+        let _copying = self.copying.lock().await;
         let (topics, groups, modes) = tokio::try_join!(
             api.table::<TopicConfigSerializeWrapper>(GET_ALL_TOPIC_CONFIG),
             groups(api),
@@ -60,18 +56,14 @@ impl Polling {
             groups,
             modes,
         })?;
-        fetch_state(node, api, None).await?;
-        *known = version;
-        Ok(())
+        fetch_state(node, api, None).await
     }
 
-    /// Refreshes and saves the topics for queues that they lack. Apache's master is asked only once per round and queue, because old
-    /// records of a deleted topic never get theirs.
+    /// Refreshes and saves the topics for queues that they lack. The master is asked only once per round and queue,
+    /// because old records of a deleted topic never get theirs.
     pub(super) async fn look_up(&self, node: &Node, api: &MasterApi, mut queues: BTreeSet<(String, i32)>) -> Attempt {
         let topics = &node.core.meta.topics;
-        queues.retain(|queue| {
-            !topics.is_system_topic(&queue.0) && (api.is_native || self.looked_up.lock().insert(queue.clone()))
-        });
+        queues.retain(|queue| !topics.is_system_topic(&queue.0) && self.looked_up.lock().insert(queue.clone()));
         if queues.is_empty() {
             return Ok(());
         }
@@ -83,11 +75,10 @@ impl Polling {
 }
 
 pub(super) async fn poll_progress(api: &MasterApi) -> Attempt<Progress> {
-    let (offsets, delays, timers, deletions) = tokio::try_join!(
+    let (offsets, delays, timers) = tokio::try_join!(
         api.table::<ConsumerOffsetSerializeWrapper>(GET_ALL_CONSUMER_OFFSET),
         api.table(GET_ALL_DELAY_OFFSET),
-        timers(api),
-        deletions(api)
+        timers(api)
     )?;
     // Last, so that it covers everything that the others count as done.
     let info: KVTable = api.table(GET_BROKER_RUNTIME_INFO).await?;
@@ -98,7 +89,6 @@ pub(super) async fn poll_progress(api: &MasterApi) -> Attempt<Progress> {
         offsets: OffsetTables { committed: offsets.offset_table, ..OffsetTables::default() },
         delays,
         timers,
-        deletions,
         log_start: position("commitLogMinOffset")?,
         log_end: position("commitLogMaxOffset")?,
         ..Progress::default()
@@ -137,8 +127,4 @@ async fn timers(api: &MasterApi) -> Attempt<Option<Vec<u8>>> {
         return Ok(None);
     }
     Ok(Some(successful(GET_TIMER_CHECK_POINT, response)?.body))
-}
-
-async fn deletions(api: &MasterApi) -> Attempt<BTreeMap<String, i64>> {
-    Ok(if api.is_native { json::from_slice(&api.ha_info("deletions").await?.body)? } else { BTreeMap::new() })
 }

@@ -17,22 +17,19 @@ pub(super) async fn fetch_state(node: &Node, api: &MasterApi, mut changes: Optio
     if node.core.meta.config().is_further_group() || node.state.is_in_further_set() {
         return Ok(());
     }
+    // Apache's broker has none to give.
+    if !api.is_native {
+        node.state.fetched();
+        return Ok(());
+    }
+    // The master's set follows the keeper, whose absence must not stop the log.
+    if !api.is_keeper {
+        return Ok(());
+    }
     if let Some(changes) = &mut changes
         && !copies_users(node, api)
     {
         changes.users.clear();
     }
-    match api.keeps_cluster_state {
-        Some(true) => node.state.fetch_from_master(&api.client, &api.address, changes).await,
-        // Its set follows the keeper, whose absence must not stop the log.
-        Some(false) => Ok(()),
-        // Apache's broker gives nothing, and an earlier release only users.
-        None => {
-            if copies_users(node, api) && changes.is_none_or(|changes| !changes.users.is_empty()) {
-                node.state.replace_users(&api.ha_info("users").await?.body, &api.address)?;
-            }
-            node.state.fetched();
-            Ok(())
-        }
-    }
+    node.state.fetch_from_master(&api.client, &api.address, changes).await
 }

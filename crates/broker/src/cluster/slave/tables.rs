@@ -19,9 +19,10 @@ use crate::cluster::calls::Attempt;
 use crate::cluster::node::{Node, Retry};
 use crate::cluster::state::Link;
 
-/// An earlier release reports in one small response that nothing has changed; Apache's sends all tables each time.
-const NATIVE_INTERVAL: Duration = Duration::from_millis(250);
+/// Apache's master sends all tables each time.
 const APACHE_INTERVAL: Duration = Duration::from_secs(3);
+/// Between two rounds, even if a round takes longer than its interval.
+const MIN_PAUSE: Duration = Duration::from_millis(250);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a slave fetches before it opens a link, so that once it has caught up it has also reached this progress.
@@ -37,7 +38,7 @@ impl Snapshot {
     pub(super) async fn fetch(node: &Node, api: Option<&MasterApi>) -> Attempt<Self> {
         let fetched_at = node.core.connection_clock.uptime();
         Ok(match api {
-            Some(api) if api.has_change_log => Self {
+            Some(api) if api.is_native => Self {
                 tables: Some(api.snapshot("tables").await?),
                 progress: Some(api.snapshot("progressAndQueues").await?),
                 fetched_at,
@@ -45,10 +46,6 @@ impl Snapshot {
             Some(api) => Self { tables: None, progress: Some(poll_progress(api).await?), fetched_at },
             None => Self::default(),
         })
-    }
-
-    pub(super) fn knows_lite(&self) -> bool {
-        self.tables.as_ref().is_some_and(|tables| tables.knows_lite)
     }
 
     /// Whether this slave's log is known to be a copy of the master's, even if the two do not overlap.
@@ -123,7 +120,7 @@ impl<'a> TableCopy<'a> {
         self.adopt_due_progress()
     }
 
-    /// Copies the tables of a master without a change log.
+    /// Copies the tables of Apache's master.
     async fn refresh(&self, api: &MasterApi) -> Attempt {
         match &self.polling {
             Some(polling) => polling.round(self.node, api).await,
@@ -157,13 +154,10 @@ impl<'a> TableCopy<'a> {
 
     /// With a change log the tables arrive by themselves, and only the progress is polled.
     fn pause(&self, progress_due: Duration) -> Duration {
-        match self.api {
-            Ok(api) if api.has_change_log => {
-                progress_due.saturating_sub(self.node.core.connection_clock.uptime()).max(NATIVE_INTERVAL)
-            }
-            Ok(api) if !api.is_native => APACHE_INTERVAL,
-            _ => NATIVE_INTERVAL,
+        if self.api.is_ok_and(|api| !api.is_native) {
+            return APACHE_INTERVAL;
         }
+        progress_due.saturating_sub(self.node.core.connection_clock.uptime()).max(MIN_PAUSE)
     }
 
     async fn round(&self, progress_due: &mut Duration, offsets: &mut OffsetTables) -> Attempt {
@@ -172,8 +166,7 @@ impl<'a> TableCopy<'a> {
         let now = core.connection_clock.uptime();
         if now >= *progress_due {
             *progress_due = now + PROGRESS_INTERVAL;
-            let progress =
-                if api.has_change_log { fetch_progress(api, offsets).await? } else { poll_progress(api).await? };
+            let progress = if api.is_native { fetch_progress(api, offsets).await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);
             // Changes come with the log, whose link can be silent while this port responds.
             if progress.log_end <= core.store.max_physical_offset() {

@@ -57,7 +57,7 @@ impl ClusterState {
         cluster::check_protected(core).map_err(|refusal| refusal.remark)?;
         let is_first = Arc::ptr_eq(core, &self.core);
         if is_first && self.has_to_join() {
-            // A set of an earlier release serves by its own state until it can join.
+            // A set with a state of its own serves by that until it can join.
             let joined = self.join(&*self.client()?).await;
             if !self.has_own_state() {
                 joined.map_err(|cause| format!("this new set does not have the cluster's state yet: {cause}"))?;

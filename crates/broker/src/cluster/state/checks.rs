@@ -9,12 +9,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rocketmq_auth::Checks;
 use rocketmq_broker_core::ops::admin::cluster;
+use rocketmq_codec::level::{LEVEL_FIELD, Level};
 use rocketmq_codec::response_code;
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
 use super::protocol::{COMPARE, DIGEST_TIMEOUT, PART, send};
+use crate::cluster::calls::level_of;
 
 /// In a response, what the cluster demands.
 const CLUSTER_CHECKS: &str = "clusterChecks";
@@ -23,25 +25,31 @@ const OWN_CHECKS: &str = "ownChecks";
 const INTERVAL: Duration = Duration::from_secs(1);
 
 impl ClusterState {
-    /// The header fields for [`learn_checks`](Self::learn_checks).
-    pub(crate) fn check_fields(&self) -> [(&'static str, String); 2] {
+    /// The header fields with this node's level, and those for [`learn_checks`](Self::learn_checks).
+    pub(crate) fn announcement(&self) -> [(&'static str, String); 3] {
         let of_cluster = cluster::checks(&self.core);
-        [(CLUSTER_CHECKS, of_cluster.to_string()), (OWN_CHECKS, (of_cluster | self.own_checks()).to_string())]
+        [
+            (LEVEL_FIELD, Level::OWN.to_string()),
+            (CLUSTER_CHECKS, of_cluster.to_string()),
+            (OWN_CHECKS, (of_cluster | self.own_checks()).to_string()),
+        ]
     }
 
     fn own_checks(&self) -> Checks {
         Checks::of(&self.core.config().security)
     }
 
-    /// Takes a master's response. One of an earlier release, or one that has refused this node, tells only
-    /// whether it `authenticates`.
+    /// Takes a master's response. One of 0.6.0, or one that has refused this node, tells only whether it
+    /// `authenticates`.
     pub(in crate::cluster) fn learn_checks(&self, response: &OwnedCommand, authenticates: bool) {
-        // An empty node is not one that has yet to be secured, so it is measured by the master itself.
-        let is_empty = self.parts.epochs.as_ref().is_some_and(|file| file.up_to(i64::MAX).is_empty());
-        let checks = match response.ext_field(if is_empty { OWN_CHECKS } else { CLUSTER_CHECKS }) {
-            Some(text) => Checks::parse(text),
-            None if authenticates => Checks::USERS,
-            None => Checks::NONE,
+        let checks = if level_of(response) >= Some(Level::TELLS_CHECKS) {
+            // An empty node is not one that has yet to be secured, so it is measured by the master itself.
+            let is_empty = self.core.config().replication.controller_mode && !cluster::has_epochs(&self.core);
+            Checks::parse(response.ext_field(if is_empty { OWN_CHECKS } else { CLUSTER_CHECKS }).unwrap_or_default())
+        } else if authenticates {
+            Checks::USERS
+        } else {
+            Checks::NONE
         };
         cluster::require_checks(&self.core, checks);
     }

@@ -43,7 +43,7 @@ impl ClusterState {
         let fields = [&[(PART, part), (SET, &*set), ("via", &*via)], fields].concat();
         let timeout = timeout_of(if source.path == Path::OwnMaster { PAGE } else { part });
         let response = ask(source.client, source.address, &fields, timeout).await?;
-        let origin = origin_of(&response).ok_or("it does not pass on the cluster's state")?;
+        let origin = origin_of(&response)?;
         // Also from a master whose state it does not take yet, so that a new node finds out before it is elected.
         if origin.cluster == self.cluster() {
             self.learn_checks(&response, response.ext_field(USERS_DIGEST).is_some());
@@ -58,7 +58,7 @@ impl ClusterState {
     }
 
     /// Makes this node's state that of which the keeper has given these `digests`, or a later one. A master without
-    /// authentication has no digest of users, and one of an earlier release none of the rest.
+    /// authentication has no digest of users.
     pub(super) async fn copy(self: &Arc<Self>, source: &Source<'_>, digests: &OwnedCommand) -> Attempt {
         // The keeper has lost its record of this set, and so of what the set keeps. The set's master tells it again.
         if self.is_in_further_set() && !is_member(digests) {
@@ -85,7 +85,7 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Copies one user, or all. A master of an earlier release always sends all.
+    /// Copies one user, or all.
     async fn copy_pages(self: &Arc<Self>, source: &Source<'_>, name: Option<&str>) -> Attempt {
         let mut after = Some(String::new());
         while let Some(last) = after {
@@ -104,11 +104,6 @@ impl ClusterState {
             self.in_lane(Lane::Users, adopt).await??;
         }
         Ok(())
-    }
-
-    /// Replaces all users by those of a master of an earlier release, which sends them in one piece. Blocks.
-    pub(in crate::cluster) fn replace_users(&self, exported: &[u8], address: &str) -> Attempt {
-        self.users_adopted(self.access.replace(exported).map(Some), address)
     }
 
     fn users_adopted(&self, adopted: Result<Option<bool>, SecurityError>, address: &str) -> Attempt {

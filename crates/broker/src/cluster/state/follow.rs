@@ -138,32 +138,42 @@ impl ClusterState {
         Some((address, digests))
     }
 
-    /// Whether this node may take the state from this master. It never takes it from one that is known to be replaced.
-    /// A master that was replaced while it could not reach the controllers finds its successor here.
+    /// Whether this node may take the state from the master `origin`, which decides whose users the node trusts.
+    /// `is_member` says that this master counts the node's set among those that follow it.
     pub(super) fn accepts(&self, origin: &Origin, is_member: bool, path: Path) -> bool {
-        let is_searched = path == Path::Any;
-        let is_of_other_cluster = origin.cluster != self.cluster();
         let is_replaced = origin.epoch < self.followed_epoch(&origin.group);
-        if is_replaced || (is_searched && is_of_other_cluster) {
+        if is_replaced {
             return false;
         }
-        let is_of_other_set = origin.group != self.own_group() && (is_searched || is_member);
-        if is_of_other_set {
-            let named_epoch = self.named.lock().as_ref().map_or(0, |named| named.epoch);
-            let is_follower = self.may_be_in_further_set() && (is_member || self.is_in_further_set());
-            return is_follower && origin.epoch >= named_epoch;
+        let is_of_own_set = origin.group == self.own_group();
+        match path {
+            Path::OwnMaster if is_of_own_set || !is_member => !self.is_in_further_set(),
+            Path::OwnMaster => self.accepts_other_set(origin, is_member),
+            Path::Any if origin.cluster != self.cluster() => false,
+            Path::Any if is_of_own_set => self.accepts_own_set(origin),
+            Path::Any => self.accepts_other_set(origin, is_member),
         }
+    }
+
+    /// Only a further set follows another set's master, and none from before the one that the controllers have named.
+    fn accepts_other_set(&self, origin: &Origin, is_member: bool) -> bool {
+        let follows_keeper = self.may_be_in_further_set() && (is_member || self.is_in_further_set());
+        let named_epoch = self.named.lock().as_ref().map_or(0, |named| named.epoch);
+        follows_keeper && origin.epoch >= named_epoch
+    }
+
+    /// For a master of this node's own set that a search has found. A master that was replaced while it could not reach
+    /// the controllers finds its successor here.
+    fn accepts_own_set(&self, origin: &Origin) -> bool {
         if self.is_in_further_set() {
             return false;
         }
-        if !is_searched {
-            return true;
-        }
         // A store that has copied nothing yet may turn out to be of another history, and then keeps its state.
         let has_history = self.own_epoch() > 0 || self.link.lock().is_some();
-        // A master takes the state only from its successor.
-        let min_epoch = self.own_epoch() + i32::from(self.core.is_master());
-        has_history && origin.epoch >= min_epoch
+        if !has_history {
+            return false;
+        }
+        if self.core.is_master() { origin.epoch > self.own_epoch() } else { origin.epoch >= self.own_epoch() }
     }
 
     /// To be held by a slave of the first replica group while its log is known to be a copy of its master's.

@@ -1,9 +1,8 @@
-//! A further set begins to follow the keeper. A new one takes the cluster's state as it is. One of an earlier release
-//! has its own, and first has the keeper record where that differs.
+//! A further set begins to follow the keeper. A new one takes the cluster's state as it is. One whose data is from
+//! before 0.6.0 has its own, and first has the keeper record where that differs.
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use rocketmq_auth::Selection;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange, SharedState};
@@ -15,8 +14,8 @@ use tokio::sync::RwLockReadGuard;
 
 use super::ClusterState;
 use super::copy::{Path, Source};
-use super::protocol::{COMPARE, DIGEST_TIMEOUT, DIGESTS, KEEPER, PART, SET, ask, is_member, origin_of, timeout_of};
-use crate::cluster::calls::{Attempt, replicas_at, successful};
+use super::protocol::{DIGEST_TIMEOUT, DIGESTS, PART, SET, ask, is_member, origin_of, timeout_of};
+use crate::cluster::calls::{Attempt, successful};
 use crate::fields::Fields;
 
 /// The field of request 21055 that names the set of which the body is a page of users.
@@ -24,7 +23,7 @@ pub(crate) const USERS_OF: &str = "usersOf";
 
 impl ClusterState {
     /// Whether this node belongs to a further set that does not follow the keeper yet. Controllers without a broker of
-    /// their own, and those of earlier releases, name no keeper.
+    /// their own name no keeper.
     pub(super) fn has_to_join(&self) -> bool {
         let has_other_keeper = self.named.lock().as_ref().is_some_and(|named| named.group != self.own_group());
         has_other_keeper && self.core.config().placement.founders > 0 && !self.is_in_further_set()
@@ -60,11 +59,9 @@ impl ClusterState {
         let address = named.address.ok_or("the first set's first broker has no master")?;
         let set = self.own_group();
         let digests = ask(client, &address, &[(PART, DIGESTS), (SET, &set)], DIGEST_TIMEOUT).await?;
-        if origin_of(&digests).is_none_or(|origin| origin.cluster != self.cluster()) {
+        let origin = origin_of(&digests).map_err(|cause| format!("{address}: {cause}"))?;
+        if origin.cluster != self.cluster() {
             return Err(format!("{address} does not keep the state of this cluster").into());
-        }
-        if !is_member(&digests) {
-            self.check_releases(client, &[named.group.clone(), set.clone()]).await?;
         }
         let _joining = self.joining.write().await;
         if !is_member(&digests) {
@@ -75,23 +72,6 @@ impl ClusterState {
         *self.source.lock() = Some(address);
         let text = format!("this set follows the users, quotas and settings of {}", named.group);
         self.core.config().events.emit(BrokerEvent::ReplicationChanged { text });
-        Ok(())
-    }
-
-    /// A replica of an earlier release could become a master, and would know nothing of what the sets keep.
-    async fn check_releases(&self, client: &Client, groups: &[String]) -> Attempt {
-        let name_servers = self.core.config().namesrv_addrs.clone();
-        let lists = join_all(name_servers.iter().map(|address| replicas_at(client, address, groups))).await;
-        let mut replicas: Vec<_> = lists.into_iter().flatten().flatten().collect();
-        replicas.sort();
-        replicas.dedup();
-        let responses = replicas.iter().map(|address| ask(client, address, &[(PART, COMPARE)], DIGEST_TIMEOUT));
-        for (address, response) in replicas.iter().zip(join_all(responses).await) {
-            // An earlier release waits before it responds.
-            if response.map_err(|cause| format!("{address}: {cause}"))?.ext_field(KEEPER).is_none() {
-                return Err(format!("{address} runs an earlier release; upgrade it").into());
-            }
-        }
         Ok(())
     }
 

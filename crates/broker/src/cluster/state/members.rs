@@ -38,7 +38,7 @@ pub(super) struct Members {
     pub(super) groups: Vec<String>,
     /// The name of its set, for each group of a further set.
     sets: BTreeMap<String, String>,
-    /// Also those of groups that do not follow, as a set of an earlier release.
+    /// Also those of groups that do not follow, such as a set that has yet to join.
     pub(super) replicas: Vec<Member>,
     differences: Vec<Difference>,
 }

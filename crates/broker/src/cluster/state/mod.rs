@@ -71,8 +71,7 @@ pub(crate) struct ClusterState {
     link: Mutex<Option<follow::Master>>,
     /// Whether the node has had the keeper's state since its start.
     has_fetched: watch::Sender<bool>,
-    /// Held for writing while a set of an earlier release tells the keeper its own state, and for reading during a
-    /// change of that.
+    /// Held for writing while a joining set tells the keeper its own state, and for reading during a change of that.
     joining: RwLock<()>,
     /// Why this set could not join last time, so that the log has each cause once.
     join_obstacle: Mutex<String>,
@@ -159,7 +158,7 @@ impl ClusterState {
 
     /// Sends a request to the keeper's master, which may be this node. The error says why there is no response.
     pub(crate) async fn ask_keeper(&self, code: i32, fields: &[(&str, &str)], body: &[u8]) -> Attempt<OwnedCommand> {
-        let address = self.keepers_address().await.ok_or("this node reaches none that runs this release")?;
+        let address = self.keepers_address().await.ok_or("this node reaches none")?;
         let response = self.client()?.invoke(&address, code, &Fields(fields), body, CHANGE_TIMEOUT).await;
         Ok(response.map_err(|failure| format!("{address} has not confirmed it: {}", failure.message))?)
     }
@@ -205,7 +204,7 @@ impl ClusterState {
         Ok(result.ok_or("nothing waited for the work")?)
     }
 
-    fn client(&self) -> Attempt<Arc<Client>> {
+    pub(crate) fn client(&self) -> Attempt<Arc<Client>> {
         Ok(self.client.upgrade().ok_or("this node is stopping")?)
     }
 

@@ -7,7 +7,7 @@ use rocketmq_broker_core::meta::cluster::Origin;
 use rocketmq_codec::request_code::AUTH_LIST_USER;
 use rocketmq_remoting::{Client, OwnedCommand};
 
-use crate::cluster::calls::{Attempt, parsed, successful};
+use crate::cluster::calls::{Attempt, level_of, parsed, successful};
 use crate::fields::Fields;
 
 /// The field that asks for one of the parts below.
@@ -62,10 +62,15 @@ pub(super) async fn send(
     Ok(client.invoke(address, AUTH_LIST_USER, &Fields(&fields), &[], timeout).await?)
 }
 
-/// The master that a response comes from; `None` if the server does not know these requests.
-pub(super) fn origin_of(response: &OwnedCommand) -> Option<Origin> {
-    let (cluster, group) = (parsed(response, "cluster")?, parsed(response, "group")?);
-    Some(Origin { cluster, group, epoch: parsed(response, "epoch")? })
+/// The master that a response comes from. Fails if that is Apache's broker, or too old.
+pub(super) fn origin_of(response: &OwnedCommand) -> Attempt<Origin> {
+    const NO_STATE: &str = "it does not pass on the cluster's state";
+    level_of(response).ok_or(NO_STATE)?.check()?;
+    Ok(Origin {
+        cluster: parsed(response, "cluster").ok_or(NO_STATE)?,
+        group: parsed(response, "group").ok_or(NO_STATE)?,
+        epoch: parsed(response, "epoch").ok_or(NO_STATE)?,
+    })
 }
 
 pub(super) fn is_member(response: &OwnedCommand) -> bool {

@@ -15,9 +15,9 @@ use serde::Serialize;
 
 use super::ClusterState;
 use super::members::Member;
-use super::protocol::{COMPARE, IS_CURRENT, KEEPER, PART, send};
+use super::protocol::{COMPARE, IS_CURRENT, PART, send};
 use super::serve::Response;
-use crate::cluster::calls::{Attempt, parsed, replicas_at};
+use crate::cluster::calls::{Attempt, level_of, parsed, replicas_at};
 
 /// For a replica that its controller takes for dead, so that it does not hold up every change.
 const DEAD_TIMEOUT: Duration = Duration::from_millis(500);
@@ -30,8 +30,6 @@ const MIN_TIME: Duration = Duration::from_millis(400);
 #[serde(rename_all = "camelCase", tag = "standing")]
 enum Standing {
     Current,
-    /// It has the users, but its release follows nothing else.
-    Earlier,
     /// Apache's broker, which copies nothing.
     Foreign,
     Outdated,
@@ -135,11 +133,10 @@ impl ClusterState {
             }
             code => return Err(format!("{} has refused this node with code {code}", replica.address).into()),
         }
-        Ok(match parsed(&response, IS_CURRENT) {
-            None => Standing::Foreign,
-            Some(false) => Standing::Outdated,
-            Some(true) if response.ext_field(KEEPER).is_none() => Standing::Earlier,
-            Some(true) => Standing::Current,
-        })
+        let Some(level) = level_of(&response) else { return Ok(Standing::Foreign) };
+        if let Err(cause) = level.check() {
+            return Ok(Standing::Unknown { error: cause.to_string() });
+        }
+        Ok(if parsed(&response, IS_CURRENT) == Some(true) { Standing::Current } else { Standing::Outdated })
     }
 }

@@ -58,7 +58,7 @@ impl ClusterState {
         response.add("cluster", self.cluster());
         response.add("group", self.own_group());
         response.add("epoch", self.own_epoch());
-        self.check_fields().into_iter().for_each(|(key, value)| response.add(key, value));
+        self.announcement().into_iter().for_each(|(key, value)| response.add(key, value));
         let set = request.ext_field(SET).unwrap_or_default();
         response.add(IS_MEMBER, cluster::with_record(&self.core, |record| record.sets.contains_key(set)));
         match part {
@@ -136,7 +136,7 @@ impl ClusterState {
         let ignores_users = request.ext_field(USERS_DIGEST).is_some() && !self.access.config().authentication_enabled;
         response.add(IS_CURRENT, self.wait_for_round(epoch, has_state).await && !ignores_users);
         response.add(KEEPER, self.keeper());
-        self.check_fields().into_iter().for_each(|(key, value)| response.add(key, value));
+        self.announcement().into_iter().for_each(|(key, value)| response.add(key, value));
         self.wait_for_routes().await;
         response
     }

@@ -25,7 +25,7 @@ fn the_log_goes_only_to_super_users_and_listed_addresses() {
         peer.signer = Some(Signer::new(name, password, None));
         let greeting = peer.frame(EXCHANGE_BROKER_HA_INFO, &[("brokerId", "1")], &[]);
         assert_eq!(gets_bytes(master.link(&[b"RMQN", &greeting[..], &[0; 8]].concat())), is_open, "{name} {password}");
-        let users = peer.call(EXCHANGE_BROKER_HA_INFO, &[("part", "users")], &[]);
+        let users = peer.call(AUTH_LIST_USER, &[("part", "mastersPage")], &[]);
         assert_eq!(users.code == SUCCESS, is_open);
         assert!(!String::from_utf8_lossy(&users.body).contains("secret"));
     }

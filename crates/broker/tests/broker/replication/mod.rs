@@ -5,6 +5,7 @@ mod changes;
 mod classic;
 mod failover;
 mod fresh_copy;
+mod levels;
 mod life_cycle;
 mod pop;
 mod random_faults;

@@ -18,7 +18,7 @@ pub(super) struct State {
     pub(super) connection_clock: Option<Arc<dyn Clock>>,
     pub(super) polls: usize,
     pub(super) set: SyncStateSet,
-    addresses: BTreeMap<i64, String>,
+    pub(super) addresses: BTreeMap<i64, String>,
     pub(super) cut_off: BTreeSet<i64>,
     /// The next change of the set is applied, but its master is cut off before the response.
     pub(super) loses_response: bool,

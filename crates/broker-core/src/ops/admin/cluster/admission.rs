@@ -28,8 +28,12 @@ pub fn checks(core: &Core) -> Checks {
 /// Whether the store has been a replica, but has never learned of any checks. If it has users, it comes from a release
 /// before 0.7.0.
 pub fn is_upgraded_replica(core: &Core) -> bool {
-    let has_epochs = core.epochs.as_ref().is_some_and(|file| !file.up_to(i64::MAX).is_empty());
-    has_epochs && core.meta.cluster.lock().checks.is_none()
+    has_epochs(core) && core.meta.cluster.lock().checks.is_none()
+}
+
+/// Whether the store has been a master or a slave under a controller.
+pub fn has_epochs(core: &Core) -> bool {
+    core.epochs.as_ref().is_some_and(|file| !file.up_to(i64::MAX).is_empty())
 }
 
 /// Adds to what the cluster is known to demand. No other node can take anything away, so a master that has missed the

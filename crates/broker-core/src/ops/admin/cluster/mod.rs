@@ -16,7 +16,8 @@ use crate::meta::cluster::{ClusterCopy, ClusterRecord, Origin, TakeOver};
 use crate::meta::quotas::QuotaTable;
 use crate::persist::Written;
 pub use admission::{
-    check_admitted, check_protected, checks, is_awaited, is_upgraded_replica, require_checks, set_awaited, set_checks,
+    check_admitted, check_protected, checks, has_epochs, is_awaited, is_upgraded_replica, require_checks, set_awaited,
+    set_checks,
 };
 pub(super) use change::edit;
 pub use change::{ClusterChange, change};
