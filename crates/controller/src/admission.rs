@@ -1,6 +1,6 @@
 //! Which brokers belong to this cluster, and which process speaks for a replica. No I/O.
 //!
-//! Apache's brokers, and those of earlier releases, make no [`StoreClaim`] and are not checked.
+//! Apache's brokers make no [`StoreClaim`] and are not checked.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

@@ -16,7 +16,7 @@ const MAX_AGE: Duration = Duration::from_secs(12);
 /// What is known about the clock of a replica that is alive.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PeerClock {
-    /// It has not announced any readings: it is Apache's, or of an earlier release.
+    /// It has not announced any readings: it is Apache's.
     Hidden,
     /// Its first reading has yet to reach this controller, which takes long on a busy machine or after an election.
     Awaited,

@@ -182,7 +182,7 @@ impl Election<'_> {
         if epochs.master == 0 {
             return true;
         }
-        // Apache's brokers and those of the first release do not say when they have stopped.
+        // Apache's brokers do not say when they have stopped.
         let Some(idle_epoch) = report.idle_epoch else { return true };
         idle_epoch >= epochs.in_sync
     }
@@ -605,7 +605,7 @@ mod tests {
             group = serde_json::from_str(&serde_json::to_string(&group).unwrap()).unwrap();
             assert_eq!(preferred_successor(&group, &liveness).is_some(), moves, "{id} by {chooser:?}");
         }
-        // An earlier release does not say who has chosen.
+        // An entry of an earlier release does not say who has chosen.
         let change = Change::Elect { id: 3, based_on: group.epochs, keeps_eligible: true, is_held: None };
         let group = in_sync_again(group.changed(change).unwrap());
         assert_eq!(preferred_successor(&group, &liveness), None);

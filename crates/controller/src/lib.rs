@@ -341,7 +341,7 @@ impl BrokerRequest {
             Applicant { code, broker_name, claim, cluster: cluster.as_ref(), group: &group, has_twin }.admit()
         };
         // The local state may be behind, so it refuses nobody, and admits nobody before it has the cluster's seeds.
-        let lacks_cluster = consensus.is_upgraded() && consensus.storage.cluster().is_none();
+        let lacks_cluster = consensus.storage.cluster_id().is_some() && consensus.storage.cluster().is_none();
         if !lacks_cluster && check().is_ok() {
             return Ok(());
         }

@@ -27,7 +27,7 @@ pub(crate) struct Report {
     pub(crate) priority: Reverse<i32>,
     /// Only of a broker that confirms nothing while other replicas are eligible.
     pub(crate) min_in_sync: Option<usize>,
-    /// The epoch of the in-sync set at which it saw no master. Apache's brokers and those of the first release do not tell.
+    /// The epoch of the in-sync set at which it saw no master. Apache's brokers do not tell.
     pub(crate) idle_epoch: Option<i32>,
     pub(crate) impairment: Option<Impairment>,
     /// For how long it has been alive with this impairment, or without any.

@@ -13,7 +13,7 @@ use crate::election::{Chooser, Election};
 use crate::liveness::Liveness;
 use crate::raft::Consensus;
 use crate::requests::{in_sync_body, master_header};
-use crate::state::{Change, Group};
+use crate::state::Group;
 use crate::superseded::Superseded;
 use crate::{Event, OnEvent};
 
@@ -66,12 +66,6 @@ impl Node {
         decision(&Election { broker_name, group, liveness: &self.liveness() })
     }
 
-    /// Commits a change in the form that every controller understands.
-    pub(crate) async fn write(&self, broker_name: &str, change: Change) -> Result<Group, Refusal> {
-        let change = if self.consensus.is_upgraded() { change } else { change.for_old_controllers() };
-        self.consensus.write(broker_name, change).await
-    }
-
     /// Makes `id` the master, unless the group has changed since `before`, and notifies the replicas.
     pub(crate) async fn promote(
         &self,
@@ -84,7 +78,7 @@ impl Node {
         let (change, remark, is_failover) = self.decide(broker_name, before, |election| {
             (election.elect(id, chooser), election.remark(id), election.is_failover(id, chooser))
         });
-        let group = self.write(broker_name, change).await?;
+        let group = self.consensus.write(broker_name, change).await?;
         let event = if is_failover { Event::Problem } else { Event::Change };
         (self.on_event)(event(format!(
             "{broker_name}: elected replica {id} at {} as master of epoch {}{remark}",

@@ -229,7 +229,7 @@ async fn register(
 ) -> Responded {
     let before = node.consensus.storage.read(|state| state.group(&name));
     let change = node.decide(&name, &before, |election| election.register(id, address, runs, log_end));
-    let mut group = node.write(&name, change).await?;
+    let mut group = node.consensus.write(&name, change).await?;
     if group.epochs != before.epochs {
         node.notify(&group);
     }
@@ -277,7 +277,7 @@ async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> R
 async fn alter_in_sync(node: Arc<Node>, name: String, request: Alteration) -> Responded {
     let before = existing_group(&node, &name, CONTROLLER_ALTER_SYNC_STATE_SET_FAILED).await?;
     let change = node.decide(&name, &before, |election| election.alter(request)).map_err(|why| why.about(&name))?;
-    let group = node.write(&name, change).await?;
+    let group = node.consensus.write(&name, change).await?;
     let event = if group.in_sync.is_superset(&before.in_sync) { Event::Change } else { Event::Problem };
     (node.on_event)(event(format!("{name}: the in-sync replicas are {:?}", group.in_sync)));
     Ok(Response::of(&group))

@@ -8,7 +8,7 @@ pub const MAX_CLOCK_SKEW_MS: i64 = 5_000;
 
 /// The response's field with the [`ClockVerdict`]. It is absent if the controller compares no clocks, or the group has one replica.
 const VERDICT_FIELD: &str = "clockVerdict";
-/// The number of a dispute has a field of its own, because earlier releases have to understand the verdict without it.
+/// The number of a dispute, which a bare number in the verdict could not be told from.
 const LEAD_FIELD: &str = "clockLeadMs";
 
 headers! {
@@ -33,11 +33,11 @@ pub enum ClockVerdict {
     /// More readings are expected shortly.
     Pending,
     /// There are two middle clocks, and they disagree. It is this many milliseconds ahead of the one on the other side.
-    /// A controller of an earlier release does not tell.
+    /// A controller of 0.5.0, which [goes on voting](crate::level::Level::of_controller), does not tell.
     Disputed(Option<i64>),
     /// No other replica is alive, or those that compare clocks have sent no reading yet.
     Alone,
-    /// The other replicas send no readings: they are Apache's, or of an earlier release.
+    /// The other replicas send no readings: they are Apache's.
     Uncompared,
 }
 

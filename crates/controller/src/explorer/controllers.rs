@@ -145,8 +145,7 @@ impl World {
     }
 
     pub(super) fn apply(&mut self, change: Change, has_complete_copy: bool) -> Result<Result<(), i32>, String> {
-        let effective =
-            if self.rules == Rules::Current { change.clone() } else { change.clone().for_old_controllers() };
+        let effective = if self.rules == Rules::Current { change.clone() } else { without_eligibility(change.clone()) };
         let before = match self.group.clone().changed(effective) {
             Ok(group) => std::mem::replace(&mut self.group, group),
             Err(why) => return Ok(Err(why.about(BROKER_NAME).code)),
@@ -178,4 +177,14 @@ impl World {
         }
         Ok(self.machines[index].disk.id)
     }
+}
+
+/// The change as the first release with controllers applied it.
+fn without_eligibility(mut change: Change) -> Change {
+    match &mut change {
+        Change::Register { runs, .. } => runs.clear(),
+        Change::Elect { keeps_eligible: flag, .. } | Change::AlterInSync { is_too_small: flag, .. } => *flag = false,
+        Change::GrantId { .. } | Change::Remove { .. } => {}
+    }
+    change
 }

@@ -49,7 +49,7 @@ fn nor_with_many_seeds() {
         .unwrap_or_else(|failure| panic!("{failure}"));
 }
 
-/// Shows that the explorer can fail, with the rules that hold until every controller is upgraded.
+/// Shows that the explorer can fail, with rules that know no eligible replicas.
 #[test]
 fn without_eligible_replicas_messages_are_lost_and_complete_copies_are_not_elected() {
     for symptom in [oracle::LOST, oracle::STUCK] {

@@ -41,10 +41,7 @@ pub(super) enum Objection {
     NotStarted(String),
     /// The node that is to leave or move responds.
     NotStopped(String),
-    /// This peer may run a release that would drop the addresses from the log.
-    UnknownRelease(String),
     NoMajorityLeft,
-    EarlierRelease(String),
     Foreign(String),
     /// It has this cluster's data, but its replicas were forgotten.
     Removed(String),
@@ -59,7 +56,7 @@ impl Objection {
     /// Whether it ends when nodes are started or stopped.
     pub(super) fn is_temporary(&self) -> bool {
         use Objection::*;
-        matches!(self, InProgress | NotStarted(_) | NotStopped(_) | UnknownRelease(_) | NoMajorityLeft)
+        matches!(self, InProgress | NotStarted(_) | NotStopped(_) | NoMajorityLeft)
     }
 }
 
@@ -78,7 +75,7 @@ impl Planner<'_> {
     /// The next step; `None` if the change is made.
     pub(super) fn step(&self, change: &PeerChange) -> Result<Option<Reform>, Objection> {
         let peers = self.membership.addresses();
-        let leaving = match change {
+        match change {
             PeerChange::Add(address) if peers.contains(address) => return Ok(None),
             PeerChange::Remove(address) if !peers.contains(address) => return Ok(None),
             PeerChange::Move { from, to } if !peers.contains(from) && peers.contains(to) => return Ok(None),
@@ -88,15 +85,7 @@ impl Planner<'_> {
             PeerChange::Move { to, .. } if peers.contains(to) => {
                 return Err(Objection::AlreadyPeer(to.clone(), to.clone()));
             }
-            PeerChange::Add(_) => None,
-            PeerChange::Remove(address) | PeerChange::Move { from: address, .. } => Some(address),
-        };
-        for address in peers.iter().filter(|address| Some(*address) != leaving) {
-            match self.greeting(address) {
-                Some(peer) if !peer.can_change_peers => return Err(Objection::EarlierRelease(address.clone())),
-                None if !self.is_recorded => return Err(Objection::UnknownRelease(address.clone())),
-                _ => {}
-            }
+            _ => {}
         }
         let step = match change {
             PeerChange::Add(address) => Reform::AddLearner(self.newcomer(address)?.node, address.clone()),
@@ -112,11 +101,8 @@ impl Planner<'_> {
     }
 
     fn started(&self, address: &str) -> Result<&Greeting, Objection> {
-        match self.greeting(address).filter(|peer| peer.store != Store::Opening) {
-            None => Err(Objection::NotStarted(address.to_owned())),
-            Some(peer) if !peer.can_change_peers => Err(Objection::EarlierRelease(address.to_owned())),
-            Some(peer) => Ok(peer),
-        }
+        let open = self.greeting(address).filter(|peer| peer.store != Store::Opening);
+        open.ok_or_else(|| Objection::NotStarted(address.to_owned()))
     }
 
     fn newcomer(&self, address: &str) -> Result<&Greeting, Objection> {

@@ -101,7 +101,7 @@ impl Disk {
     fn greeting(&self) -> Greeting {
         Greeting {
             node: self.node,
-            instance: Some(self.node),
+            instance: self.node,
             can_change_peers: true,
             roster: self.roster(),
             cluster: self.cluster.clone(),
@@ -288,8 +288,8 @@ impl World {
         match step {
             Step::Wait(_) | Step::Recover(_) => return Ok(()),
             Step::Run => {}
-            Step::Resume { node, voted_for, floor } => {
-                (disk.node, disk.voted_for, disk.floor, disk.is_copy) = (node, voted_for, floor, false);
+            Step::Resume { voted_for, floor } => {
+                (disk.voted_for, disk.floor, disk.is_copy) = (voted_for, floor, false);
             }
             Step::Found { voters, .. } => {
                 disk.voted_for = LeaderId { term: 1, node_id: disk.node };

@@ -1,11 +1,12 @@
 //! The controller's files and messages. No type of openraft appears here, so an upgrade of it cannot change them.
 //!
-//! A field that the first format lacked is left out while it has its default, and a variant that it lacked is stored only once
-//! every controller knows it. So releases can be mixed during an upgrade.
+//! A field that the first format lacked is left out while it has its default. The files of every release are read, and
+//! the messages of every release from the [floor](Level::FLOOR) on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 
+use rocketmq_codec::level::Level;
 use serde::{Deserialize, Serialize};
 
 use crate::state::{Proposal, State};
@@ -172,6 +173,9 @@ pub(super) struct StoredMembership {
 pub(crate) struct Envelope {
     pub(super) to: Position,
     pub(super) message: Message,
+    /// The sender's. 0.6.0 announces none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) level: Option<Level>,
     /// The sender's cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<String>,
@@ -198,8 +202,6 @@ pub(super) struct Process {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Message {
-    /// Only earlier releases send it. The response is the index of the last entry.
-    LastIndex,
     /// The response is a [`Greeting`].
     Hello,
     PreVote(VoteRequest),
@@ -248,15 +250,15 @@ pub(super) struct SnapshotResponse {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Greeting {
     pub(super) node: NodeId,
-    /// That of its [`Process`]; `None` for a release from before clusters had ids.
-    pub(super) instance: Option<u64>,
+    /// That of its [`Process`].
+    pub(super) instance: u64,
     pub(super) cluster: Option<String>,
     pub(super) voted_for: LeaderId,
     pub(super) last_log_id: Option<LogId>,
     pub(super) store: Store,
     /// The process that asked is the one that this node reaches at the asker's address.
     pub(super) reaches_asker: bool,
-    /// Its release keeps the addresses in the log.
+    /// Always true. A leader of 0.6.0 changes no peers without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) can_change_peers: bool,
     #[serde(default, skip_serializing_if = "Roster::is_empty")]

@@ -33,10 +33,9 @@ pub(super) enum Step {
         voters: BTreeSet<NodeId>,
         seeds: BTreeMap<String, i64>,
     },
-    /// Runs as a `node` that may have voted and stored entries before. Whatever it confirmed then is known to one of its peers, so it
+    /// Runs as a node that may have voted and stored entries before. Whatever it confirmed then is known to one of its peers, so it
     /// takes on their highest vote, and supports no candidate, not even itself, whose log ends before `floor`.
     Resume {
-        node: NodeId,
         voted_for: LeaderId,
         floor: Option<LogId>,
     },
@@ -71,10 +70,6 @@ impl Greeting {
     pub(super) fn has_joined(&self) -> bool {
         self.cluster.is_some() || self.last_log_id.is_some()
     }
-
-    fn runs_this_release(&self) -> bool {
-        self.instance.is_some()
-    }
 }
 
 impl Candidate<'_> {
@@ -82,7 +77,7 @@ impl Candidate<'_> {
         let step = match (own.has_joined(), self.recovers) {
             (false, true) => Err(Obstacle::NothingToRecover),
             (true, true) => self.recover(own),
-            (true, false) if self.is_copy => self.resume(own, own.node),
+            (true, false) if self.is_copy => self.resume(own),
             (true, false) => Ok(Step::Run),
             (false, false) => self.found_or_join(own),
         };
@@ -111,7 +106,7 @@ impl Candidate<'_> {
 
     fn recover(&self, own: &Greeting) -> Result<Step, Obstacle> {
         let has_no_replica = |store: &Store| matches!(store, Store::NoBroker | Store::Open { was_replica: false, .. });
-        let is_empty = |peer: &Greeting| peer.runs_this_release() && !peer.has_joined() && has_no_replica(&peer.store);
+        let is_empty = |peer: &Greeting| !peer.has_joined() && has_no_replica(&peer.store);
         let members = self.book.peers();
         let runs =
             |address: &str| self.greeting(address).is_some_and(|peer| peer.has_joined() && peer.node != own.node);
@@ -132,7 +127,7 @@ impl Candidate<'_> {
         Ok(Step::Recover(membership))
     }
 
-    fn resume(&self, own: &Greeting, node: NodeId) -> Result<Step, Obstacle> {
+    fn resume(&self, own: &Greeting) -> Result<Step, Obstacle> {
         // During an upgrade, some nodes have the cluster's id before others.
         let is_foreign =
             |peer: &Greeting| own.cluster.is_some() && peer.cluster.is_some() && own.cluster != peer.cluster;
@@ -142,21 +137,18 @@ impl Candidate<'_> {
         self.each_of(&witnesses, |peer| peer.last_log_id.is_some() && !is_foreign(peer), Obstacle::CopyNeedsData)?;
         let all = || witnesses.iter().filter_map(|address| self.greeting(address)).chain([own]);
         let voted_for = all().map(|peer| peer.voted_for).max().unwrap_or_default();
-        Ok(Step::Resume { node, voted_for, floor: all().filter_map(|peer| peer.last_log_id).max() })
+        Ok(Step::Resume { voted_for, floor: all().filter_map(|peer| peer.last_log_id).max() })
     }
 
     fn found_or_join(&self, own: &Greeting) -> Result<Step, Obstacle> {
         if let Some(address) = self.find(Greeting::has_joined) {
-            // Until a cluster has an id, some of its controllers may know nodes only by their positions.
-            let by_position = self.find(|peer| peer.cluster.is_some()).is_none();
-            let step = by_position.then(|| self.resume(own, self.index as NodeId).ok()).flatten();
-            return step.ok_or(Obstacle::PeerHasCluster(address));
+            return Err(Obstacle::PeerHasCluster(address));
         }
         if let Some(address) = self.find(|peer| matches!(peer.store, Store::Open { was_replica: true, .. })) {
             return Err(Obstacle::StoreHasCluster(address));
         }
         // A silent peer may have the only copy of everything.
-        let is_open = |peer: &Greeting| peer.runs_this_release() && peer.store != Store::Opening;
+        let is_open = |peer: &Greeting| peer.store != Store::Opening;
         self.each_of(self.peers, is_open, Obstacle::UnknownPeer)?;
         if self.index != 0 || own.store == Store::Opening {
             return Err(Obstacle::Founder);
@@ -204,7 +196,7 @@ pub(super) fn may_support(floor: Option<LogId>, last_log_id: Option<LogId>) -> b
 /// What a leader does about its peers.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Reform {
-    /// Records the cluster's id, and with it that every controller runs this release.
+    /// Gives an id to a cluster whose data is from before 0.4.0. Every peer has to respond, so none still runs that release.
     Identify,
     AddLearner(NodeId, String),
     RemoveLearner(NodeId),
@@ -221,8 +213,7 @@ pub(super) fn reform(
     has_caught_up: impl Fn(NodeId) -> bool,
 ) -> Option<Reform> {
     let Some(cluster) = cluster else {
-        let is_upgraded = |peer: &Option<Greeting>| peer.as_ref().is_some_and(Greeting::runs_this_release);
-        return greetings.values().all(is_upgraded).then_some(Reform::Identify);
+        return greetings.values().all(Option::is_some).then_some(Reform::Identify);
     };
     let voters = membership.configs.last()?;
     if membership.configs.len() > 1 {
@@ -254,6 +245,6 @@ pub(super) fn may_join(cluster: &Cluster, peer: &Greeting) -> bool {
         (Some(id), _) => *id == cluster.id,
         (None, Store::Opening) => false,
         (None, Store::Open { cluster: Some(id), .. }) if !cluster.has_had(id) => false,
-        (None, _) => peer.runs_this_release() && !peer.has_joined(),
+        (None, _) => !peer.has_joined(),
     }
 }

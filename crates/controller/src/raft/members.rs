@@ -115,7 +115,7 @@ impl Consensus {
                 addresses.into_iter().map(|(id, address)| (id, Member { address: Some(address) })).collect(),
             ),
         };
-        debug_assert!(self.is_upgraded(), "an earlier release knows nodes only by their positions");
+        debug_assert!(self.storage.cluster_id().is_some(), "without an id, nodes are known only by their positions");
         timeout(WRITE_TIMEOUT, raft.change_membership(change, false)).await.ok()?.ok()?;
         let after = self.address_book();
         for id in after.membership.configs.last()?.difference(before.membership.configs.first()?) {
@@ -142,12 +142,7 @@ impl Consensus {
             let (membership, is_recorded) = (&book.located(), book.is_recorded());
             let is_settled = self.storage.has_applied_members() && membership.addresses().len() == book.peers().len();
             let step = match self.storage.cluster() {
-                None => Err(
-                    match greetings.iter().find(|(_, peer)| peer.as_ref().is_some_and(|peer| !peer.can_change_peers)) {
-                        Some((address, _)) => Objection::EarlierRelease(address.clone()),
-                        None => Objection::InProgress,
-                    },
-                ),
+                None => Err(Objection::InProgress),
                 Some(_) if !is_settled => Err(Objection::InProgress),
                 Some(cluster) => {
                     Planner { cluster: &cluster, membership, is_recorded, greetings: &greetings }.step(&change)
@@ -216,14 +211,7 @@ fn describe(objection: &Objection, responses: &Responses) -> String {
             format!("the node at {address} to be started with --peers that include it ({})", cause(address))
         }
         Objection::NotStopped(address) => format!("the node at {address} to be stopped"),
-        Objection::UnknownRelease(address) => format!(
-            "the node at {address}, because the first change of the peers checks the release of each ({})",
-            cause(address)
-        ),
         Objection::NoMajorityLeft => "a majority of the other nodes to run".to_owned(),
-        Objection::EarlierRelease(address) => {
-            format!("the node at {address} runs an earlier release, which cannot change its peers; upgrade it first")
-        }
         Objection::Foreign(address) => format!(
             "the node at {address} has the data of another cluster; check the address, or start it with an empty directory"
         ),

@@ -235,11 +235,6 @@ impl Consensus {
         Some(self.raft()?.metrics().borrow_watched().clone())
     }
 
-    /// Whether every controller runs this release. Until then, only entries that the previous one applies alike may be proposed.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.storage.log.get().cluster.is_some()
-    }
-
     /// True also of a leader that is cut off and has been replaced.
     pub(crate) fn believes_it_leads(&self) -> bool {
         self.working_raft().is_ok_and(|raft| raft.is_leader())

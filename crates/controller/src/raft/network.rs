@@ -11,6 +11,7 @@ use openraft::raft::{self, AppendEntriesRequest, AppendResult};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
+use rocketmq_codec::level::{BelowFloor, Level};
 use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
 use serde::de::DeserializeOwned;
@@ -27,9 +28,6 @@ pub const RAFT_REQUEST: i32 = 21_000;
 
 /// Longer than openraft's suggestion, the heartbeat interval, because a response may wait for a busy disk.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Every release has these words in its refusal of a wrong position.
-pub(super) const SAME_PEERS: &str = "give every node the same peers in the same order";
 
 /// Why a request failed.
 #[derive(Debug, Clone)]
@@ -70,28 +68,29 @@ impl Peers {
         timeout: Duration,
     ) -> Result<Greeting, Fault> {
         let (to, by_address) = (position.unwrap_or(Position { id: 0, of: 0 }), position.is_none());
-        let envelope = |message, from| Envelope { to, message, cluster: None, from, is_cut_off: false, by_address };
-        match self.exchange(address, &envelope(Message::Hello, from), timeout).await {
-            Err(Fault { cause, .. }) if cause.contains("unknown variant `Hello`") && !by_address => {}
-            // Only an earlier release knows no greetings, or checks the position of this one.
-            Err(Fault { cause, .. }) if by_address && (cause.contains("`Hello`") || cause.contains(SAME_PEERS)) => {
-                return Err(Fault {
-                    code: Some(response_code::SYSTEM_ERROR),
-                    cause: "it runs an earlier release".to_owned(),
-                });
+        let (message, level) = (Message::Hello, Some(Level::OWN));
+        let envelope = Envelope { to, message, level, cluster: None, from, is_cut_off: false, by_address };
+        match self.exchange(address, &envelope, timeout).await {
+            // A controller from before 0.4.0 cannot decode a greeting, and has no code for that refusal.
+            Err(Fault { cause, .. }) if cause.contains("unknown variant `Hello`") => {
+                Err(Fault { code: Some(response_code::CONTROLLER_INVALID_REQUEST), cause: BelowFloor.to_string() })
             }
-            response => return response,
+            response => response,
         }
-        // An earlier release reveals the same in its response to a pre-vote, which changes nothing, and refuses one while it is empty.
-        let probe = envelope(Message::PreVote(VoteRequest::default()), None);
-        let empty = Greeting { node: to.id, reaches_asker: true, ..Greeting::default() };
-        match self.exchange(address, &probe, timeout).await {
-            Ok(VoteResponse { vote, last_log_id, .. }) => {
-                Ok(Greeting { voted_for: vote.leader_id, last_log_id, ..empty })
-            }
-            Err(Fault { code: Some(response_code::CONTROLLER_NOT_LEADER), .. }) => Ok(empty),
-            Err(fault) => Err(fault),
+    }
+
+    /// Sends a message of Raft. A cluster without an id may have a controller from before 0.4.0, which would accept
+    /// entries and apply them differently. So each message to such a cluster follows a greeting.
+    async fn send<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        envelope: &Envelope,
+        timeout: Duration,
+    ) -> Result<T, Fault> {
+        if envelope.cluster.is_none() {
+            self.greet(address, Some(envelope.to), None, timeout).await?;
         }
+        self.exchange(address, envelope, timeout).await
     }
 
     async fn exchange<T: DeserializeOwned>(
@@ -157,13 +156,14 @@ impl Peer {
         let envelope = Envelope {
             to: Position { id: self.id, ..*position },
             message,
+            level: Some(Level::OWN),
             from: Some(self.own.process()),
             by_address: book.is_recorded(),
             // A peer may already know that the id in this log is committed.
             cluster: storage.cluster_id().or_else(|| Some(storage.latest().cluster?.id)),
             is_cut_off: self.own.majority_responds() == Some(false),
         };
-        let response = peers.exchange::<T>(&address, &envelope, time.stretched(timeout)).await;
+        let response = peers.send::<T>(&address, &envelope, time.stretched(timeout)).await;
         peers.report(self.id, &address, response.as_ref().err());
         response.map_err(|fault| unreachable(&fault.cause))
     }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use rocketmq_codec::Refusal;
+use rocketmq_codec::level::Level;
 use rocketmq_codec::response_code::{CONTROLLER_INVALID_REQUEST, CONTROLLER_NOT_LEADER};
 use serde::Serialize;
 use tokio::time::timeout;
@@ -12,7 +13,7 @@ use super::Consensus;
 use super::convert::Convert;
 use super::format::*;
 use super::joining::{Reception, may_support, reception};
-use super::network::{SAME_PEERS, TIMEOUT};
+use super::network::TIMEOUT;
 
 /// Short, because the sender of a message waits for it.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -20,26 +21,27 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 impl Consensus {
     /// Handles a peer's message and returns the body of the response.
     pub(crate) async fn receive(&self, connection: u64, envelope: Envelope) -> Result<Vec<u8>, Refusal> {
-        let Envelope { to, message, cluster, from, is_cut_off, by_address } = envelope;
+        let Envelope { to, message, level, cluster, from, is_cut_off, by_address } = envelope;
+        let is_greeting = matches!(message, Message::Hello);
+        let level = Level::of_controller(level, is_greeting || from.is_some());
+        level.check().map_err(|cause| Refusal::new(CONTROLLER_INVALID_REQUEST, cause.to_string()))?;
         let by_address = by_address || self.address_book().is_recorded();
         // A node with another number of peers may be one that is about to be added.
-        let is_newcomer =
-            matches!(message, Message::Hello) && to.of != self.position.of && self.storage.cluster_id().is_some();
+        let is_newcomer = is_greeting && to.of != self.position.of && self.storage.cluster_id().is_some();
         if !by_address && !is_newcomer && (to.of != self.position.of || to.id % to.of != self.position.id) {
-            return Err(Refusal::system_error(format_args!("it is {}, not {to}: {SAME_PEERS}", self.position)));
+            return Err(Refusal::system_error(format_args!(
+                "it is {}, not {to}: give every node the same peers in the same order",
+                self.position
+            )));
         }
-        match &message {
-            Message::Hello => {
-                let reaches_asker = match from {
-                    Some(from) => self.probe(&from, by_address || is_newcomer, false).await?,
-                    None => false,
-                };
-                return encode(Ok::<_, Refusal>(Greeting { reaches_asker, ..self.greeting() }));
-            }
-            // Any number but 0 keeps the asker from founding a cluster.
-            Message::LastIndex => return encode(self.greeting().last_log_id.map(|id| id.index).ok_or("it is empty")),
-            _ => self.admit(to.id, cluster.as_deref()).await?,
+        if is_greeting {
+            let reaches_asker = match from {
+                Some(from) => self.probe(&from, by_address || is_newcomer, false).await?,
+                None => false,
+            };
+            return encode(Ok::<_, Refusal>(Greeting { reaches_asker, ..self.greeting() }));
         }
+        self.admit(to.id, cluster.as_deref()).await?;
         if let Some(from) = &from {
             self.probe(from, by_address, true).await?;
         }
@@ -69,7 +71,7 @@ impl Consensus {
                 let installed = raft.install_full_snapshot(vote.into_raft(), image.into_raft()).await;
                 encode(installed.map(SnapshotResponse::from_raft))
             }
-            Message::Hello | Message::LastIndex => unreachable!("handled above"),
+            Message::Hello => unreachable!("handled above"),
         }
     }
 
@@ -77,8 +79,6 @@ impl Consensus {
         let own = self.greeting();
         match reception(&own, to, cluster) {
             Reception::Handle => {}
-            // It has joined by position, and learns the id from the log.
-            Reception::Join(_) if self.raft().is_some() => {}
             Reception::Join(cluster) => {
                 self.invitation.send_replace(Some(cluster.clone()));
                 // If it takes longer, the sender is told that this node has not joined yet.
@@ -124,7 +124,7 @@ impl Consensus {
         let position = Position { id: from.index, ..self.position };
         let listed = self.peers.greet(&address, (!by_address).then_some(position), None, PROBE_TIMEOUT).await.ok();
         let listed = listed.filter(|listed| node.is_none_or(|id| id == listed.node));
-        if listed.as_ref().is_some_and(|listed| listed.instance != Some(from.instance)) {
+        if listed.as_ref().is_some_and(|listed| listed.instance != from.instance) {
             let who = if by_address { "this member".to_owned() } else { position.to_string() };
             return Err(Refusal::new(
                 CONTROLLER_INVALID_REQUEST,

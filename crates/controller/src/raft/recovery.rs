@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::Consensus;
-use super::format::{Greeting, Store};
+use super::format::Store;
 use super::joining::{Obstacle, Step};
 use super::network::Responses;
 use crate::state::Group;
@@ -120,7 +120,6 @@ impl Consensus {
             Obstacle::RecoveryNeedsEmpty(address) => {
                 let state = match responses.get(address) {
                     Some(Err(fault)) => &fault.cause,
-                    Some(Ok(Greeting { instance: None, .. })) => "it runs an earlier release",
                     Some(Ok(peer)) if peer.store == Store::Opening => "it is opening its store",
                     _ => "it has data; if that is newer, recover from it instead",
                 };

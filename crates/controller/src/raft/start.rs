@@ -27,7 +27,7 @@ impl Consensus {
         let log = self.storage.log.get();
         Greeting {
             node: log.node.unwrap_or(self.position.id),
-            instance: Some(self.instance),
+            instance: self.instance,
             cluster: log.cluster.clone(),
             voted_for: log.vote.unwrap_or_default().leader_id,
             last_log_id: log.last_id(),
@@ -145,10 +145,11 @@ impl Consensus {
         let own = self.greeting();
         let (membership, cluster) = match step {
             Step::Run | Step::Wait(_) => return self.run().await.map(drop),
-            Step::Resume { node, voted_for, floor } => {
+            Step::Resume { voted_for, floor } => {
                 debug_assert!(voted_for >= own.voted_for && floor >= own.last_log_id);
                 let vote = Some(Vote { leader_id: voted_for, committed: false });
-                self.storage.log.update(move |log| (log.node, log.vote, log.floor) = (Some(node), vote, floor)).await;
+                let node = Some(own.node);
+                self.storage.log.update(move |log| (log.node, log.vote, log.floor) = (node, vote, floor)).await;
                 (self.on_event)(Event::Change("the controller has heard from all peers, and rejoins them".to_owned()));
                 return self.run().await.map(drop);
             }
@@ -185,7 +186,6 @@ impl Consensus {
         let silent = |at: &String| match responses.get(at) {
             None => at.clone(),
             Some(Err(fault)) => format!("{at} ({})", fault.cause),
-            Some(Ok(Greeting { instance: None, .. })) => format!("{at}, which runs an earlier release"),
             Some(Ok(Greeting { store: Store::Opening, .. })) => format!("{at}, which is opening its store"),
             Some(Ok(_)) => format!("{at}, which does not reach this node at its address in the peers"),
         };

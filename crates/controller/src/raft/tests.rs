@@ -85,7 +85,6 @@ fn the_files_keep_their_released_format() {
 #[test]
 fn the_messages_keep_their_released_format() {
     for message in [
-        r#""LastIndex""#,
         r#"{"PreVote":{"vote":VOTE,"last_log_id":null,"leadership_transfer":false}}"#,
         r#"{"Vote":{"vote":VOTE,"last_log_id":LOG_ID,"leadership_transfer":false}}"#,
         r#"{"Append":{"vote":VOTE,"prev_log_id":LOG_ID,"entries":[{"log_id":LOG_ID,"payload":"Blank"}],"leader_commit":null}}"#,

@@ -88,7 +88,7 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// Controllers of the first release ignore the fields that have a default; see [`Change::for_old_controllers`].
+/// Entries that earlier releases have stored lack the fields that have a default.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Change {
     GrantId {
@@ -126,18 +126,6 @@ pub(crate) enum Change {
         ids: BTreeSet<i64>,
         based_on: Epochs,
     },
-}
-
-impl Change {
-    /// The change without what a controller of the first release would ignore, so that all controllers apply it alike.
-    pub(crate) fn for_old_controllers(mut self) -> Self {
-        match &mut self {
-            Self::Register { runs, .. } => runs.clear(),
-            Self::Elect { keeps_eligible: flag, .. } | Self::AlterInSync { is_too_small: flag, .. } => *flag = false,
-            Self::GrantId { .. } | Self::Remove { .. } => {}
-        }
-        self
-    }
 }
 
 /// A [`Refusal`] that can pass through Raft.
@@ -261,7 +249,7 @@ impl Group {
         self.epochs.master += 1;
         self.is_held = match is_held {
             Some(is_held) => Some(is_held),
-            // An earlier release that leads does not say who has chosen, and does not end a hold.
+            // An entry of an earlier release does not say who has chosen, and does not end a hold.
             None if self.is_held == Some(true) => Some(true),
             None => None,
         };

@@ -181,3 +181,17 @@ fn a_single_controller_keeps_its_quorum_while_it_is_idle() {
     let status = cluster.connect(0).unwrap().call(request_code::CONTROLLER_GET_STATUS, &[], &[]).body;
     assert!(String::from_utf8_lossy(&status).contains(r#""hasQuorum":true"#));
 }
+
+#[test]
+fn a_controller_from_before_0_4_0_is_refused_and_one_of_0_6_0_is_not() {
+    let cluster = Cluster::new();
+    let leader = cluster.leader();
+    let send = |message: &str| {
+        let envelope = format!(r#"{{"to":{{"id":{leader},"of":3}},"message":{message}}}"#);
+        call(&mut cluster.connect(leader).unwrap(), rocketmq_controller::RAFT_REQUEST, &[], &envelope)
+    };
+    let vote = r#"{"leader_id":{"term":99,"node_id":0},"committed":false}"#;
+    let refusal = send(&format!(r#"{{"Vote":{{"vote":{vote},"last_log_id":null,"leadership_transfer":false}}}}"#));
+    assert!(refusal.remark.contains("Upgrade every node to 0.6.0 first"), "{}", refusal.remark);
+    assert_eq!(send(r#""Hello""#).code, response_code::SUCCESS);
+}
