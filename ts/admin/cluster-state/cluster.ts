@@ -1,12 +1,10 @@
 import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
-import type { BrokerData } from '../../route/topic-route-data.js'
 import type { BrokerAdmin } from '../servers/brokers.js'
 import { checkSettings } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { isNativeBroker } from '../servers/runtime-info.js'
 import { type StateChange, changeState, stateChange, surveyState } from './state-changes.js'
 import type { Difference, OutdatedBroker } from './state-copies.js'
 
@@ -35,8 +33,7 @@ export class ClusterAdmin {
   /**
    * Changes settings of all brokers, also of standbys and of nodes that start later. `null` lets each broker go back to
    * its own value. Only settings that can change while a broker runs can be set, so ports and paths stay local.
-   * Apache's brokers, and a cluster that is not wholly upgraded to this release, get the change one by one, as far as
-   * they are registered.
+   * Apache's brokers get the change one by one, as far as they are registered.
    *
    * @param options `broker` limits it to the replicas with that name, without standbys
    * @throws InvalidArgumentError or BrokerError for a name or value that a broker does not accept
@@ -74,27 +71,8 @@ export class ClusterAdmin {
         () => setOnOne(master)
       )
     const where = { cluster, signal, brokers: broker === undefined ? undefined : [broker] }
-    const change = (await this.#isBeingUpgraded(options))
-      ? { isKept: false, toMaster: setOnOne, toReplica: setOnOne }
-      : { toMaster: toKeeper, toReplica: setOnOne }
-    const { outdatedBrokers } = await changeState(this.#requests, change, where)
+    const { outdatedBrokers } = await changeState(this.#requests, { toMaster: toKeeper, toReplica: setOnOne }, where)
     return stateChange([...outdatedBrokers, ...left])
-  }
-
-  /**
-   * Whether a broker has replicas of this release and of an earlier one. As the master, that one would drop the
-   * cluster's settings.
-   */
-  async #isBeingUpgraded(options: AdminCallOptions): Promise<boolean> {
-    const isMixed = async ({ brokerAddrs }: BrokerData): Promise<boolean> => {
-      if (brokerAddrs.size < 2) return false
-      const results = await Promise.allSettled(
-        [...brokerAddrs.values()].map(it => this.#requests.runtimeOf(it, options))
-      )
-      const runtimes = results.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
-      return new Set(runtimes.filter(isNativeBroker).map(runtime => 'stateKeeper' in runtime)).size > 1
-    }
-    return (await Promise.all((await this.#requests.allBrokers(options)).map(isMixed))).includes(true)
   }
 
   /**

@@ -93,7 +93,7 @@ export class QuotaAdmin {
       const changed = this.#requests.invoke(broker.address, RequestCode.SET_QUOTA, request, options)
       return orIfUnsupported(changed, () => Promise.reject(noQuotas(broker)))
     }
-    // A slave of an earlier release gets it with its master's log.
+    // A slave has only the quotas in its master's log.
     const toReplica = async (replica: Replica): Promise<unknown> => (replica.isMaster ? toMaster(replica) : undefined)
     return changeState(this.#requests, { toMaster, toReplica }, options)
   }

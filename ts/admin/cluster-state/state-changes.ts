@@ -1,7 +1,7 @@
 /**
  * Brings a change of users, quotas or settings to all chosen brokers. A cluster of this package takes it once, at its
- * keeper, which reports who lacks it. Apache's brokers, separate brokers and earlier releases each have their own
- * state, and get the change one by one.
+ * keeper, which reports who lacks it. Apache's brokers and separate brokers each have their own state, and get the
+ * change one by one.
  */
 import { toError } from '../../errors.js'
 import type { RemotingCommand } from '../../remoting/types.js'
@@ -9,7 +9,15 @@ import { MASTER_ID } from '../../route/topic-route-data.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import type { AdminRequests, BrokerAt, BrokerChoice } from '../requests/requests.js'
 import { isNativeBroker } from '../servers/runtime-info.js'
-import { type Keeper, type OutdatedBroker, type Report, compareWith, keeperOf, reportIn } from './state-copies.js'
+import {
+  BelowFloorError,
+  type Keeper,
+  type OutdatedBroker,
+  type Report,
+  compareWith,
+  keeperOf,
+  reportIn
+} from './state-copies.js'
 
 /** The part of a request's timeout for which the keeper may wait for the other nodes. */
 const REPORT_PART = 0.8
@@ -30,10 +38,8 @@ export function stateChange(outdatedBrokers: readonly OutdatedBroker[]): StateCh
 
 /** The requests of a change. */
 export interface Change {
-  /** Whether earlier releases pass it on to their slaves and replica groups, as they do with users. */
+  /** Whether it is of users, which a slave of this package always copies from its master. */
   readonly isOfUsers?: boolean
-  /** With `false`, no keeper stores it, and every replica gets it by itself. */
-  readonly isKept?: boolean
   /** Has to be safe to repeat. `fields` belong into the header of a request that a keeper may get. */
   toMaster(master: BrokerAt, fields: object, isRepeat: boolean): Promise<RemotingCommand | void>
   /** For a replica that does not copy the change. It may be a master. */
@@ -95,7 +101,10 @@ class Delivery {
     const { names, masters } = this.chosen
     // A set that is down or cut off must neither delay nor fail a revocation, so only its keeper gets the change.
     const found = names.length > 1 ? await findKeepers(this.requests, masters, names, this.where) : []
-    const keepers = found.map(({ keeper }) => keeper).filter(keeper => this.#isKeptBy(keeper))
+    const keepers = found.flatMap(({ keeper }) => keeper ?? [])
+    // Which of such brokers share their users is unknown, so one change could reach those twice.
+    const belowFloor = found.find(({ error }) => error instanceof BelowFloorError)
+    if (belowFloor !== undefined && keepers.length === 0) throw belowFloor.error
     const targets = new Set(names.map(name => keepers.find(it => it.brokerNames.includes(name))?.name ?? name))
     const results = await Promise.all([...targets].map(name => this.#noting(name, this.#toMaster(name))))
     const confirmed = results.filter(result => result !== undefined)
@@ -123,7 +132,7 @@ class Delivery {
     const uncopied: Replica[] = []
     for (const found of await findKeepers(this.requests, silent, names, this.where)) {
       const { keeper } = found
-      if (!this.#isKeptBy(keeper)) uncopied.push(...(await this.#uncopiedSlaves(found)))
+      if (keeper === undefined) uncopied.push(...(await this.#uncopiedSlaves(found)))
       else if (!reports.has(keeper.brokerNames[0])) reports.set(keeper.brokerNames[0], await this.#reportFor(keeper))
     }
     for (const report of reports.values()) uncopied.push(...this.#uncopiedFollowers(report))
@@ -134,7 +143,7 @@ class Delivery {
   async #uncopiedSlaves({ master, error }: Found): Promise<Replica[]> {
     const replicas = this.chosen.registered.filter(({ brokerName }) => brokerName === master.brokerName)
     const slaves = replicas.filter(({ address }) => address !== master.address)
-    if (slaves.length === 0 || this.change.isKept === false) return slaves
+    if (slaves.length === 0) return slaves
     const isOurs = await isNative(this.requests, master, this.where)
     // Only a keeper has quotas and settings of the cluster, so a caller that could change them may just not ask for it.
     const areCopied = this.change.isOfUsers ? isOurs === true : error !== undefined && isOurs !== false
@@ -151,7 +160,7 @@ class Delivery {
   }
 
   /** Notes those of a keeper's brokers that are outdated. */
-  #uncopiedFollowers({ brokerNames, outdated, foreign, earlier, unreached }: Report): Replica[] {
+  #uncopiedFollowers({ brokerNames, outdated, foreign, unreached }: Report): Replica[] {
     const { names, registered } = this.chosen
     this.#outdated.push(...outdated)
     if (this.where.brokers === undefined) {
@@ -161,8 +170,7 @@ class Delivery {
     // A master that could not pass the change on gets it from the keeper.
     for (const name of brokerNames) this.#failures.delete(name)
     const isMaster = ({ address }: BrokerAt): boolean => registered.some(it => it.address === address && it.isMaster)
-    const uncopied = this.change.isOfUsers ? foreign : [...foreign, ...earlier]
-    return uncopied.map(replica => ({ ...replica, isMaster: isMaster(replica) }))
+    return foreign.map(replica => ({ ...replica, isMaster: isMaster(replica) }))
   }
 
   /** @throws as {@link changeState} */
@@ -173,11 +181,6 @@ class Delivery {
     const lacking = [...Array.from(this.#failures.keys(), addressOf), ...this.#outdated.map(({ address }) => address)]
     error.message += `; the change was applied on all brokers except ${[...new Set(lacking)].join(', ')}`
     throw error
-  }
-
-  #isKeptBy(keeper: Keeper | undefined): keeper is Keeper {
-    if (keeper === undefined || this.change.isKept === false) return false
-    return this.change.isOfUsers === true || !keeper.isOfEarlierRelease
   }
 
   /** A failure at one broker must not keep the change from the others. */

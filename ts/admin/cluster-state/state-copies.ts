@@ -1,5 +1,5 @@
 /** Asks brokers which master keeps the state of their cluster, and compares their copies with it. */
-import { toError } from '../../errors.js'
+import { NotSupportedError, toError } from '../../errors.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
@@ -9,6 +9,16 @@ import { ResponseBody } from '../requests/response-body.js'
 const NO_USER = '\t'
 /** For a replica that its controller takes for dead, so that it does not hold up every change. */
 const DEAD_TIMEOUT_MS = 500
+
+/** A node is of a release that knows no keeper. */
+export class BelowFloorError extends NotSupportedError {
+  constructor(address: string) {
+    super(
+      `the broker at ${address} runs a release before 0.6.0, which has no state of the cluster; upgrade every node to ` +
+        '0.6.0 first, or stop all nodes and start them on this release'
+    )
+  }
+}
 
 /**
  * A broker that lacks a change of the cluster's users, policies, quotas or settings. It keeps serving with those that
@@ -36,8 +46,6 @@ export interface Difference {
 /** The replica group that keeps the state, as its master describes it. */
 export interface Keeper {
   readonly name: string
-  /** An earlier release keeps only users, and only for its own nodes. */
-  readonly isOfEarlierRelease: boolean
   /** The names of the brokers that have its state, its own included. */
   readonly brokerNames: readonly string[]
   /** The name of its set, for each broker of a further set. */
@@ -54,8 +62,6 @@ export interface Comparison {
   readonly outdated: readonly OutdatedBroker[]
   /** Apache's brokers, which copy nothing. */
   readonly foreign: readonly BrokerAt[]
-  /** Brokers of an earlier release, which copy only users. */
-  readonly earlier: readonly BrokerAt[]
 }
 
 /** What the keeper says about a change that it has confirmed. */
@@ -77,7 +83,6 @@ export function reportIn(response: RemotingCommand | void): Report | undefined {
     brokerNames: report.texts('groups'),
     outdated: [...withStanding('outdated').map(brokerIn), ...unknown],
     foreign: withStanding('foreign').map(brokerIn),
-    earlier: withStanding('earlier').map(brokerIn),
     unreached: withStanding('unreached').map(brokerIn)
   }
 }
@@ -86,7 +91,11 @@ function brokerIn(replica: ResponseBody): BrokerAt {
   return { brokerName: replica.text('brokerName'), address: replica.text('address') }
 }
 
-/** The keeper that a broker reaches; undefined for Apache's brokers and those of the first releases. */
+/**
+ * The keeper that a broker reaches; undefined for a broker that does not know the request, such as Apache's.
+ *
+ * @throws BelowFloorError
+ */
 export async function keeperOf(
   requests: AdminRequests,
   address: string,
@@ -96,17 +105,13 @@ export async function keeperOf(
   const { extFields, body } = await requests.invoke(address, RequestCode.AUTH_LIST_USER, { fields }, options)
   const { group: name, epoch, digest, sharedDigest } = extFields
   if (name === undefined) return undefined
+  if (sharedDigest === undefined) throw new BelowFloorError(address)
   const digests = { epoch, digest, sharedDigest }
-  if (sharedDigest === undefined) {
-    const neighbors = await requests.replicaGroupsOf(address, options)
-    const brokerNames = neighbors.length > 0 ? neighbors : [name]
-    return { name, isOfEarlierRelease: true, brokerNames, sets: {}, replicas: [], differences: [], digests }
-  }
   const members = ResponseBody.parse('the members of the cluster', body)
   const replicas = members.objects('replicas').map(each => ({ ...brokerIn(each), isAlive: each.flag('isAlive') }))
   const differences = members.objects('differences').map(each => ({ entry: each.text('entry'), set: each.text('set') }))
   const [brokerNames, sets] = [members.texts('groups'), members.textEntries('sets')]
-  return { name, isOfEarlierRelease: false, brokerNames, sets, replicas, differences, digests }
+  return { name, brokerNames, sets, replicas, differences, digests }
 }
 
 /**
@@ -141,7 +146,6 @@ export async function compareWith(
   const results = await Promise.allSettled(brokers.map(({ address }) => ask(address)))
   const outdated: OutdatedBroker[] = []
   const foreign: BrokerAt[] = []
-  const earlier: BrokerAt[] = []
   for (const [at, result] of results.entries()) {
     const broker = brokers[at]!
     if (result.status === 'rejected') {
@@ -150,8 +154,8 @@ export async function compareWith(
     }
     const { isCurrent, keeper: followed } = result.value.extFields
     if (isCurrent === undefined) foreign.push(broker)
+    else if (followed === undefined) outdated.push({ ...broker, error: new BelowFloorError(broker.address).message })
     else if (isCurrent !== 'true') outdated.push(broker)
-    else if (followed === undefined) earlier.push(broker)
   }
-  return { outdated, foreign, earlier }
+  return { outdated, foreign }
 }

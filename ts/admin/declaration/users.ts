@@ -50,7 +50,7 @@ export function userEntry(path: Path, name: string, given: unknown, secrets: Sec
   return { path, isAbsent: false, plan: inEachSet(plan) }
 }
 
-/** Separate brokers, Apache's and the sets of earlier releases each have their own users. */
+/** Separate brokers, Apache's and the sets that have yet to join each have their own users. */
 function inEachSet(plan: Entry['plan']): Entry['plan'] {
   return async survey => {
     const sets = await survey.sets()

@@ -1,4 +1,4 @@
-/** Changes of the cluster's state while some nodes still run an earlier release. */
+/** Which brokers a change of the cluster's state reaches. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, NotSupportedError } from '../../../ts/index.js'
@@ -12,7 +12,7 @@ const STANDBY = 'standby:1'
 const json = (value: unknown) => ({ body: Buffer.from(JSON.stringify(value)) })
 
 interface Scene {
-  /** The address of a replica of `broker-a` that runs an earlier release. */
+  /** The address of a replica of `broker-a` that runs 0.5.0. */
   readonly earlier?: string
   /** Replicas that only the controllers know. */
   readonly unregistered?: readonly { brokerName: string; address: string; isAlive: boolean }[]
@@ -27,15 +27,11 @@ function clusterWith({ earlier, unregistered = [] }: Scene): FakeRemoting {
   remoting.answers.set(RequestCode.GET_BROKER_RUNTIME_INFO, ({ address }) =>
     json({ table: { droppedMessages: '0', stateKeeper: keeperAt(address) } })
   )
-  remoting.answers.set(RequestCode.GET_BROKER_CONFIG, ({ address }) => {
-    const hours = addressesOf(remoting, RequestCode.UPDATE_BROKER_CONFIG).includes(address) ? 720 : 72
-    return { body: Buffer.from(`fileReservedTime=${hours}\nasyncLearner=${address === STANDBY}\n`) }
-  })
   remoting.answers.set(RequestCode.AUTH_LIST_USER, ({ address, extFields }) => {
     const keeper = keeperAt(address)
     if (extFields['part'] === 'compare') return { extFields: { isCurrent: 'true', ...(keeper && { keeper }) } }
     const members = json({ groups: ['broker-a'], sets: {}, differences: [], replicas: unregistered })
-    return { ...members, extFields: { group: 'broker-a', epoch: '1', sharedDigest: 'digest' } }
+    return { ...members, extFields: { group: 'broker-a', epoch: '1', ...(keeper && { sharedDigest: 'digest' }) } }
   })
   return remoting
 }
@@ -49,31 +45,51 @@ async function started(remoting: FakeRemoting): Promise<Admin> {
 const addressesOf = (remoting: FakeRemoting, code: number) => remoting.requestsOf(code).map(({ address }) => address)
 
 describe('a setting of the cluster', () => {
-  it('goes only to the keeper once all replicas are upgraded', async () => {
+  it('goes only to the keeper', async () => {
     const remoting = clusterWith({})
     await using admin = await started(remoting)
     assert.deepEqual(await admin.cluster.updateSettings({ fileReservedTime: '720' }), { outdatedBrokers: [] })
     assert.deepEqual(addressesOf(remoting, RequestCode.CHANGE_CLUSTER_STATE), [MASTER])
     assert.deepEqual(addressesOf(remoting, RequestCode.UPDATE_BROKER_CONFIG), [])
   })
+})
 
-  it('is set on each replica but the standby while an earlier release could become the master', async () => {
-    const remoting = clusterWith({ earlier: SLAVE })
-    await using admin = await started(remoting)
+describe('a node from before 0.6.0', () => {
+  const STEPS = /upgrade every node to 0\.6\.0 first, or stop all nodes/
+
+  it('is named as outdated, with the steps to take', async () => {
+    await using admin = await started(clusterWith({ earlier: SLAVE }))
     const { outdatedBrokers } = await admin.cluster.updateSettings({ fileReservedTime: '720' })
-    assert.deepEqual(addressesOf(remoting, RequestCode.CHANGE_CLUSTER_STATE), [])
-    assert.deepEqual(addressesOf(remoting, RequestCode.UPDATE_BROKER_CONFIG), [MASTER, SLAVE])
     assert.deepEqual(
       outdatedBrokers.map(({ address }) => address),
-      [STANDBY]
+      [SLAVE]
+    )
+    assert.match(outdatedBrokers[0]!.error!, STEPS)
+  })
+
+  it('gets a revocation as a master, and its slaves are named because they cannot be compared', async () => {
+    const remoting = clusterWith({ earlier: MASTER })
+    await using admin = await started(remoting)
+    const { outdatedBrokers } = await admin.access.deleteUser('leaked')
+    assert.deepEqual(addressesOf(remoting, RequestCode.AUTH_DELETE_USER), [MASTER])
+    assert.deepEqual(
+      outdatedBrokers.map(({ address }) => address),
+      [SLAVE, STANDBY]
     )
   })
 
-  it('cannot be removed during an upgrade', async () => {
-    const remoting = clusterWith({ earlier: SLAVE })
+  it('with several replica groups refuses a change before any has it', async () => {
+    const remoting = clusterWith({ earlier: MASTER })
+    const brokerAddrTable = Object.fromEntries(
+      ['broker-a', 'broker-b'].map(brokerName => [brokerName, { cluster: 'C', brokerName, brokerAddrs: { 0: MASTER } }])
+    )
+    remoting.answers.set(RequestCode.GET_BROKER_CLUSTER_INFO, () => json({ brokerAddrTable }))
     await using admin = await started(remoting)
-    await assert.rejects(admin.cluster.updateSettings({ fileReservedTime: null }), NotSupportedError)
-    assert.deepEqual(addressesOf(remoting, RequestCode.CHANGE_CLUSTER_STATE), [])
+    await assert.rejects(
+      admin.access.deleteUser('leaked'),
+      error => error instanceof NotSupportedError && STEPS.test(error.message)
+    )
+    assert.deepEqual(addressesOf(remoting, RequestCode.AUTH_DELETE_USER), [])
   })
 })
 
