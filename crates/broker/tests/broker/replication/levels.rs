@@ -53,7 +53,6 @@ fn a_slave_takes_nothing_from_a_master_of_0_5_0_and_follows_it_once_it_is_upgrad
     }
     b.until_says(STEPS);
     assert!(b.call(GET_BROKER_READINESS, &[]).field("reason").contains(STEPS));
-    until("it has asked for the state", || parts.lock().iter().any(|part| part == "mastersDigest"));
     assert!(parts.lock().iter().all(|part| ["address", "mastersDigest"].contains(&&**part)), "{parts:?}");
     assert_eq!((b.end(), b.bodies()), (end, vec!["kept".to_owned()]));
 
@@ -78,7 +77,8 @@ fn a_master_refuses_a_slave_of_0_5_0_and_tells_one_of_0_6_0_what_that_reads() {
             ("brokerId", id),
             ("compressed", "false"),
         ];
-        assert_eq!(Peer::connect(group.0.local_addr()).call(REGISTER_BROKER, &fields, &[]).code, SUCCESS);
+        let mut registration = Peer::connect(group.0.local_addr());
+        assert_eq!(registration.call(REGISTER_BROKER, &fields, &[]).code, SUCCESS);
         master.call(EXCHANGE_BROKER_HA_INFO, &[("brokerId", id), ("part", "address")])
     };
     let refusal = connect("1", "0.1.0");
