@@ -25,36 +25,6 @@ export declare class NativeBackedUpTopic {
   hasLiteExpired(name: string, position: number): boolean
 }
 
-/** A broker. */
-export declare class NativeBroker {
-  /** `host:port` it listens on. */
-  get address(): string
-  /** The address for clients in another network, `host:port`. */
-  get outsideAddress(): string | null
-  /** The address advertised to clients, `host:port`. */
-  get advertisedAddress(): string
-  /** `host:port` where Prometheus finds its metrics, if they are served. */
-  get metricsAddress(): string | null
-  /** `host:port` of its gRPC port, if it has one. */
-  get grpcAddress(): string | null
-  /** Which connections it accepts. */
-  get tlsMode(): 'disabled' | 'permissive' | 'enforcing'
-  /** Whether authentication is enabled. */
-  get requiresCredentials(): boolean
-  /** What in its configuration is unknown or has no effect. */
-  get warnings(): Array<string>
-  /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
-  onPanic(report: (arg: string) => void): void
-  /** Begins or renews the drain of its node, and resolves to the state of that, as JSON. */
-  drain(): Promise<Buffer>
-  /** Has the replica with this id elected as the master of its group. */
-  handOver(to: number): Promise<void>
-  /** Stops it gracefully. */
-  shutdown(): Promise<NativeShutdownSummary>
-  /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
-  abandon(): void
-}
-
 /** The channels of one client. */
 export declare class NativeChannels {
   /** `wake` is called, on the main thread, when completions wait and none did since the last `fetch` that emptied them. */
@@ -114,6 +84,14 @@ export declare class NativeClock {
   advance(byMs: number): void
 }
 
+/** The decisions of one drain, for a caller outside the node. */
+export declare class NativeDrain {
+  /** A drain that has seen nothing yet. */
+  constructor()
+  /** Decides by a look that was taken `elapsed_ms` after the drain began. `groups` are those of the node. */
+  step(node: NativeDrainedNode, groups: Array<NativeReplicaGroup>, elapsedMs: number): NativeDrainStep
+}
+
 /** The lock of a file. It ends with the process at the latest. */
 export declare class NativeLock {
   /** Unlocks the file. */
@@ -161,20 +139,25 @@ export declare class NativeMessageStore {
   close(): Promise<void>
 }
 
-/** A name server. */
-export declare class NativeNameServer {
-  /** `host:port` it listens on. */
-  get address(): string
-  /** The port whose routes have the brokers' outside addresses. */
-  get outsidePort(): number | null
-  /** Settings without effect, and what is left unprotected. */
-  get warnings(): Array<string>
+/** A name server, the brokers of its replica groups, or both. */
+export declare class NativeNode {
+  /** `null` if it runs none. */
+  get nameServer(): NativeNameServer | null
+  /** `host:port` of the name servers through which clients find it. */
+  get nameServerAddresses(): Array<string>
+  /** One for each replica group. */
+  get brokers(): Array<NativeBroker>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
   onPanic(report: (arg: string) => void): void
-  /** For it and the brokers that share its threads; `null` if it has stopped or has no controller. */
-  runningTime(brokers: Array<NativeBroker>): NativeRunningTime | null
-  /** Ends it; resolves to the number of connections closed. */
-  shutdown(): Promise<number>
+  /** `null` if it has stopped or has no controller. */
+  runningTime(): NativeRunningTime | null
+  /**
+   * Hands its masters over, and waits up to `clients_timeout_ms` for Apache's clients. `on_waiting` gets what it waits
+   * for, whenever that changes.
+   */
+  drain(clientsTimeoutMs: number, onWaiting: (arg: string) => void): Promise<NativeDrained>
+  /** Stops it gracefully. */
+  shutdown(): Promise<NativeNodeSummary>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
   abandon(): void
 }
@@ -251,8 +234,35 @@ export declare function findBackedUpTopic(state: Uint8Array, topic: string): Nat
 /** The position from which the site with these take-overs lacks the log of a former replica; `null` if that has left its cluster. */
 export declare function findUnreplicated(directory: string, takeOvers: Array<Buffer>): Promise<number | null>
 
+/** The default `brokerName` of a node of a cluster. */
+export declare const FIRST_GROUP: string
+
+/** The data directory of the replica group at `index`. */
+export declare function groupDirectory(dataDir: string, index: number): string
+
+/** The broker name of the replica group at `index`. */
+export declare function groupName(first: string, index: number): string
+
 /** Tells the servers that start from now on how many bytes of memory the process may use. */
 export declare function limitMemory(bytes: number): void
+
+/** A broker of a node. */
+export interface NativeBroker {
+  /** `host:port` that it listens on. */
+  address: string
+  /** The address for clients in another network, `host:port`. */
+  outsideAddress?: string
+  /** `host:port` where Prometheus finds its metrics, if they are served. */
+  metricsAddress?: string
+  /** `host:port` of its gRPC port, if it has one. */
+  grpcAddress?: string
+  /** Which connections it accepts. */
+  tlsMode: 'disabled' | 'permissive' | 'enforcing'
+  /** Whether authentication is enabled. */
+  requiresCredentials: boolean
+  /** Settings without effect, and what is left unprotected. */
+  warnings: Array<string>
+}
 
 /** What whoever starts a broker has to know of its configuration beforehand. */
 export interface NativeBrokerConf {
@@ -278,14 +288,8 @@ export interface NativeBrokerConf {
   isReplica: boolean
   /** `brokerName`. */
   brokerName: string
-  /** `storePathCommitLog`. */
-  commitLogDir: string
-  /** The ports that it listens on or advertises, by their keys; without those that are not set or 0, and that of the metrics. */
-  ports: Record<string, number>
   /** The host in `outsideAddress`, without brackets. */
   outsideHost?: string
-  /** The port in `outsideAddress`. */
-  outsidePort?: number
 }
 
 /** A certificate and its private key, in PEM. */
@@ -319,18 +323,6 @@ export interface NativeCheckedRecords {
   fillers: number
 }
 
-/** The controller in a name server. */
-export interface NativeControllerOptions {
-  /** `host:port` of all name servers. */
-  peers: Array<string>
-  /** The position of this one. */
-  index: number
-  /** Where its state is stored. */
-  directory: string
-  /** How many brokers run in this process, if there are any. Default: 1. */
-  brokers?: number
-}
-
 /** What a controller reports about itself. */
 export interface NativeControllerStatus {
   /** Such as `follower`. */
@@ -344,6 +336,30 @@ export interface NativeCredentials {
   accessKey: string
   secretKey: string
   securityToken?: string
+}
+
+/** What has become of the masters of a drained node, by broker name. */
+export interface NativeDrained {
+  /** Other nodes lead these now. */
+  handedOver: Array<string>
+  /** No other replica can take these over. */
+  kept: Array<string>
+}
+
+/** What a node reports about its drain. */
+export interface NativeDrainedNode {
+  addresses: readonly string[]
+  leads: readonly string[]
+  clientsNeedMs?: number | undefined
+}
+
+/** What follows from one look at the cluster: either `drained` or `awaited`. */
+export interface NativeDrainStep {
+  drained?: NativeDrained
+  /** Continues the words "waiting for". */
+  awaited?: string
+  /** An election to ask for before the next look. */
+  handOver?: NativeHandOver
 }
 
 /** Something wrong at a place of a file. */
@@ -367,6 +383,22 @@ export interface NativeFrame {
   body: Buffer
 }
 
+/** A node's replica of one group. */
+export interface NativeGroupPlan {
+  /** The name that the replicas of the group share. */
+  brokerName: string
+  /** The directory of its store. */
+  dataDir: string
+  /** The lines to append to the broker.conf of the first group. */
+  settings: string
+}
+
+/** Has the replica with the id `to` elected. */
+export interface NativeHandOver {
+  brokerName: string
+  to: number
+}
+
 /** Where the commit log begins and ends, and up to where it is on disk. */
 export interface NativeLogPositions {
   min: bigint
@@ -374,12 +406,64 @@ export interface NativeLogPositions {
   flushed: bigint
 }
 
-/** A member of an in-sync set. */
-export interface NativeMember {
-  /** Whether its heartbeats arrive. */
-  alive: boolean
-  /** Whether its node is about to stop. */
-  draining?: boolean
+/** The settings of a name server without a broker. */
+export interface NativeLoneNameServer {
+  /** The IP address to listen on. */
+  host: string
+  /** Where it keeps what administrators give it. */
+  dataDir?: string | undefined
+  /** Its security settings, as lines of a broker.conf. */
+  conf: string
+}
+
+/** A node's place in its cluster. A single node has neither `peers` nor `join`, and a standby has only `join`. */
+export interface NativeMembership {
+  /** `host:port` of the nodes of its set. */
+  peers: Array<string>
+  /** Its own position in `peers`. */
+  index: number
+  /** `host:port` of the name servers of the first set, unless it belongs to that. */
+  join: Array<string>
+}
+
+/** The name server of a node. */
+export interface NativeNameServer {
+  /** `host:port` that it listens on. */
+  address: string
+  /** The port whose routes have the brokers' outside addresses. */
+  outsidePort?: number
+  /** Settings without effect, and what is left unprotected. */
+  warnings: Array<string>
+}
+
+/** The name server of a node. */
+export interface NativeNameServerPlan {
+  /** 0 takes a free one. */
+  port: number
+  /** The port whose routes have the brokers' outside addresses. */
+  outsidePort?: number | undefined
+  /** Allows tunnels even if the settings do not. */
+  allowTunnels: boolean
+  /** For a node without brokers. Any other takes these from its first broker. */
+  alone?: NativeLoneNameServer
+}
+
+/** What a node runs. */
+export interface NativeNodePlan {
+  /** In the first set, its name server also runs a controller. */
+  membership: NativeMembership
+  /** The broker.conf of each replica group. */
+  brokers: Array<string>
+  /** Absent if it runs none. */
+  nameServer?: NativeNameServerPlan | undefined
+}
+
+/** What a node did until it stopped. */
+export interface NativeNodeSummary {
+  /** Of all its brokers together; absent if it has none. */
+  brokers?: NativeShutdownSummary
+  /** The connections that its name server has closed. */
+  nameServerConnections: number
 }
 
 /** A record of an object, with the CRC-32 of all its bytes. */
@@ -403,16 +487,6 @@ export interface NativeObjectRun {
   entriesAt: number
   end: number
   count: number
-}
-
-/** A broker's place in a process that runs several replica groups. */
-export interface NativePlacement {
-  /** The broker names of all groups, the first one first. */
-  groups: Array<string>
-  /** Whether the master role of its group belongs on this node. */
-  isPreferred: boolean
-  /** How many replicas have to run before an empty one may become the first master. */
-  founders: number
 }
 
 /** A stored message record. */
@@ -445,6 +519,25 @@ export interface NativeRecoveryProgress {
   done: number
   total: number
   etaMs?: number
+}
+
+/** A replica, as its controller describes it. */
+export interface NativeReplica {
+  id: number
+  address: string
+  alive: boolean
+  inSync: boolean
+  eligible: boolean
+  impaired?: boolean
+  wrongClock?: boolean
+  draining?: boolean
+}
+
+/** A replica group, as its controller describes it. */
+export interface NativeReplicaGroup {
+  brokerName: string
+  master?: NativeReplica | undefined
+  replicas: readonly NativeReplica[]
 }
 
 /** What all sends of a producer to one broker have in common. */
@@ -539,8 +632,20 @@ export interface NativeVerifyReport {
   warnings: Array<string>
 }
 
+/**
+ * The broker.conf of a node's first broker: the `given` lines and the `overrides`, between a cluster's defaults and
+ * what a cluster requires. Only the `overrides` can change a cluster's name servers.
+ */
+export declare function nodeSettings(membership: NativeMembership, given: string, overrides: string): string
+
 /** Opens a store; recovery runs off the main thread. */
 export declare function openMessageStore(options: NativeStoreOptions, onRecovery: (arg: NativeRecoveryProgress) => void): Promise<NativeMessageStore>
+
+/** Plans `count` replica groups from the broker.conf of the first. Throws if their ports do not fit. */
+export declare function planGroups(conf: string, count: number): Array<NativeGroupPlan>
+
+/** The distance between the ports of one replica group and those of the next. */
+export declare const PORT_STRIDE: number
 
 /**
  * Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
@@ -573,22 +678,16 @@ export declare function rebuildStore(store: NativeStorePaths, onProgress: (arg: 
 export declare function rejoinStore(store: NativeStorePaths, position?: number | undefined | null): Promise<unknown>
 
 /** Whether sends are acknowledged with these members of the in-sync set, which are those of the other nodes. */
-export declare function replicasSuffice(others: Array<NativeMember>, minInSync: number): boolean
-
-/**
- * Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A
- * further replica group needs the broker of the `first`.
- */
-export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null, ownNameServer?: NativeNameServer | undefined | null, placement?: NativePlacement | undefined | null, first?: NativeBroker | undefined | null): Promise<NativeBroker>
+export declare function replicasSuffice(others: Array<NativeReplica>, minInSync: number): boolean
 
 /** Passes what the servers of this process log at `level` or above to `on_line`, as JSON objects. Can be called once. */
 export declare function startLogging(level: string, onLine: (arg: string) => void): void
 
 /**
- * Starts a name server. It has no messages, so it ignores `clock`. What administrators give it to keep lies in `data_dir`.
- * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
+ * Starts a node. `on_started` gets the index of each broker that has opened its store and registered, which may be
+ * after the promise has settled. Messages follow `clock`, if one is given.
  */
-export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null, outsidePort?: number | undefined | null): Promise<NativeNameServer>
+export declare function startNode(plan: NativeNodePlan, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, onStarted: (arg: number) => void, clock?: NativeClock | undefined | null): Promise<NativeNode>
 
 /** Makes the store of a stopped standby that of a single broker, and returns the store time of its last record. */
 export declare function takeOverStore(store: NativeStorePaths, controllers: Array<string>): Promise<number>

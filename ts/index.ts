@@ -283,7 +283,7 @@ export type { BrokerData, QueueData, TopicRouteData } from './route/topic-route-
 
 export { Broker } from './server/broker.js'
 export type { ServerSecurity, ShutdownSummary } from './server/broker.js'
-export type { ServerBroker } from './server/node-brokers.js'
+export type { ServerBroker } from './server/server.js'
 export { NameServer } from './server/name-server.js'
 export type {
   BrokerOptions,

@@ -40,6 +40,7 @@ const EVERYWHERE = new Set([
 /** Crates from the top down. */
 const CRATE_LAYERS = [
   ['node'],
+  ['server'],
   ['broker', 'namesrv'],
   ['controller'],
   ['broker-core', 'remoting'],

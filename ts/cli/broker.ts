@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander'
 import { resolve } from 'node:path'
+import { toError } from '../errors.js'
 import { localAddress } from '../message/local-address.js'
 import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
@@ -147,7 +148,6 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
   // An upgrade may have replaced the files by the time of the stop.
-  const { drainBeforeStop } = await import('./broker-drain.js')
   const { SecureSetup } = await import('./broker-secure.js')
   const { DEFAULT_DATA_DIR } = await import('../data-directory/locate.js')
   // With --data, it matters whether the file itself names a directory.
@@ -197,12 +197,26 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
   await Promise.race([untilStopped(stop), server.panicked])
   if (stop.aborted) {
     terminal.print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
-    await drainBeforeStop(terminal, server.nodeBrokers, options.drainTimeout ?? 0)
+    await drainBeforeStop(terminal, server, options.drainTimeout ?? 0)
   }
   // Before the server, which its requests in flight still need.
   await gateway?.shutdown()
   await page?.close()
   for (const line of shutdownLines(await server.shutdown())) terminal.print(line)
+}
+
+/**
+ * Hands over the node's masters, and waits up to `clientsTimeoutMs` for Apache's clients. It never rejects: the stop
+ * has to go on.
+ */
+async function drainBeforeStop(terminal: Terminal, server: Server, clientsTimeoutMs: number): Promise<void> {
+  try {
+    const onWaiting = (awaited: string): void => terminal.print(`waiting for ${awaited}`)
+    const { handedOver } = await server.native.drain(clientsTimeoutMs, onWaiting)
+    if (handedOver.length > 0) terminal.print(`handed over ${handedOver.join(', ')}`)
+  } catch (error) {
+    terminal.print(`stopping without a complete hand-over: ${toError(error).message}`)
+  }
 }
 
 function securityOptions(terminal: Terminal, options: Options): ServerOptions {

@@ -73,7 +73,7 @@ async function examine(subject: string, settings: string, topics?: Buffer): Prom
 async function ofFiles({ config, data }: Options): Promise<Item[]> {
   const { readUncheckedConf } = await import('./broker-conf.js')
   const { DEFAULT_DATA_DIR, locateStore } = await import('../data-directory/locate.js')
-  const { brokerConf } = await import('../server/broker.js')
+  const { brokerConf } = await import('../server/broker-conf.js')
   const subject = (config ?? data)!
   const configText = config === undefined ? '' : await readUncheckedConf(config)
   const store = locateStore({ configText, dataDir: data }, DEFAULT_DATA_DIR)

@@ -62,7 +62,8 @@ export function storeCommand(terminal: Terminal): Command {
 /** The directory of a node is the store of its first replica group only. */
 async function noteFurtherGroups(terminal: Terminal, directory: string | undefined): Promise<void> {
   if (directory === undefined) return
-  const { groupDirectory, storedGroups } = await import('../data-directory/groups.js')
+  const { storedGroups } = await import('../data-directory/groups.js')
+  const { groupDirectory } = await import('../native.js')
   const others = storedGroups(directory).map(index => groupDirectory(directory, index))
   if (others.length > 0)
     terminal.printError(`note: this is the first replica group; the others are in ${others.join(', ')}`)

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { groupDirectory } from '../data-directory/groups.js'
+import { groupDirectory } from '../native.js'
 import type { ServerOptions } from '../server/options.js'
 import { type Server, startServer } from '../server/server.js'
 import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'

@@ -1,5 +1,5 @@
 import type { ServerOptions } from '../server/options.js'
-import { PORT_STRIDE } from '../server/replica-groups.js'
+import { PORT_STRIDE } from '../native.js'
 import type { Server } from '../server/server.js'
 import type { Network, NodePlan } from './network.js'
 import { LOOPBACK } from './relay.js'

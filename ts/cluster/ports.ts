@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { type Server, createServer } from 'node:net'
 import { ServerError } from '../errors.js'
-import { PORT_STRIDE } from '../server/replica-groups.js'
+import { PORT_STRIDE } from '../native.js'
 import { LOOPBACK } from './relay.js'
 
 /** Below the ephemeral range, so that neither an outgoing connection nor a listener on port 0 takes the port of a stopped server. */

@@ -30,8 +30,8 @@ export class RunningTime {
 
   /** A server need not be removed: once it has stopped, it holds up no beat. */
   add(server: Server): void {
-    const node = server.runningTime()
-    if (node !== undefined) this.#nodes.push(node)
+    const node = server.native.runningTime()
+    if (node !== null) this.#nodes.push(node)
   }
 
   /** Leaves the nodes to their own time, so that their requests still time out. */

@@ -1,60 +1,40 @@
+/** Checks the options that make a node part of a cluster. What follows from them is decided in `crates/server`. */
 import { ConfigError } from '../errors.js'
-import { readBrokerConf } from '../native.js'
+import type { NativeMembership } from '../native.js'
 import type { OptionsOf } from '../options.js'
-import { brokerConf } from './broker.js'
-import type { Position } from './node-brokers.js'
 import type { SERVER_OPTIONS } from './options.js'
-import { FAILOVER_DEFAULTS, FIRST_GROUP, MIN_NODES, findSelf, listenAddressOf, parsePeer } from './peers.js'
+import { MIN_NODES, findSelf } from './peers.js'
+import { SINGLE } from './running-node.js'
 
 type Options = OptionsOf<typeof SERVER_OPTIONS>
 
 /** The default names of the replica groups on a cluster's first set of nodes. */
 const DEFAULT_GROUP_NAME = /^broker-[a-h]$/
 
-/** Expands the options `peers` and `join`, if they are given, into the other options. @throws ConfigError */
-export async function asClusterNode(options: Options): Promise<Options & { position: Position }> {
-  const { peers, join, standby, nameServerCredentials } = options
+/** Finds the node among its peers. In the first set, its entry has the port of its name server. @throws ConfigError */
+export async function findMembership(
+  options: Options
+): Promise<{ membership: NativeMembership; nameServerPort: number }> {
+  const { peers, join, standby, nameServerPort } = options
   if (standby && (join.length === 0 || peers.length > 0))
     throw new ConfigError('option standby (--standby) needs join (--join), and no peers (--peers)')
   if (peers.length === 0 && join.length === 0) {
     if (options.replicaGroups > 1)
       throw new ConfigError('option replicaGroups (--replica-groups) needs peers (--peers)')
-    return { ...options, position: { index: 0, of: 1 } }
+    return { membership: SINGLE, nameServerPort }
   }
   check(options)
-  const isFirstSet = join.length === 0
-  const controllers = isFirstSet ? peers : join
-  const port = isFirstSet ? options.nameServerPort : (options.port ?? 0)
-  const self = standby ? undefined : await findSelf(peers, [options.advertise, options.host], port)
-  const defaults = {
-    ...FAILOVER_DEFAULTS,
-    brokerName: FIRST_GROUP,
-    bindAddress: listenAddressOf(self ?? parsePeer(join[0]!, 0)),
-    brokerIP1: self?.host,
-    innerClientAuthenticationCredentials: nameServerCredentials
-  }
-  const configText = brokerConf(defaults) + options.configText
-  if (!isFirstSet && !standby) checkOwnName(configText + brokerConf(options.config))
-  return {
-    ...options,
-    // The index -1 keeps a standby from being the preferred master of any group.
-    position: { index: self?.index ?? -1, of: peers.length || 1, isFurtherSet: !isFirstSet && !standby },
-    peers: isFirstSet ? peers : [],
-    nameServerPort: isFirstSet ? self!.port : options.nameServerPort,
-    nameServers: controllers,
-    configText,
-    config: {
-      ...options.config,
-      ...(standby && { asyncLearner: true }),
-      enableControllerMode: true,
-      controllerAddr: controllers.join(';')
-    }
-  }
+  const lists = { peers: [...peers], join: [...join] }
+  if (standby) return { membership: { ...lists, index: 0 }, nameServerPort }
+  const port = join.length === 0 ? nameServerPort : (options.port ?? 0)
+  const self = await findSelf(peers, [options.advertise, options.host], port)
+  return { membership: { ...lists, index: self.index }, nameServerPort: self.port }
 }
 
 /** With the name of an existing replica group, the new nodes would only become additional replicas of that group. */
-function checkOwnName(configText: string): void {
-  if (!DEFAULT_GROUP_NAME.test(readBrokerConf(configText).brokerName)) return
+export function checkOwnName({ peers, join }: NativeMembership, brokerName: string): void {
+  const isFurtherSet = peers.length > 0 && join.length > 0
+  if (!isFurtherSet || !DEFAULT_GROUP_NAME.test(brokerName)) return
   throw new ConfigError(
     'a further set of nodes needs a brokerName (--broker-name) of its own, such as set2-a; broker-a to broker-h are those of the first'
   )

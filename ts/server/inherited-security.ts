@@ -6,7 +6,7 @@ import { type DirectoryRecord, readRecord } from '../data-directory/record.js'
 import type { SecuritySettings } from '../data-directory/security.js'
 import { ConfigError } from '../errors.js'
 import { readSecurity, readSetting } from '../native.js'
-import { brokerConf } from './broker.js'
+import { brokerConf } from './broker-conf.js'
 import { serverError } from './server-error.js'
 
 /**

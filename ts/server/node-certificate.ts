@@ -1,7 +1,7 @@
 /** The certificate with which a node of a cluster connects to the others. */
 import { readFileSync } from 'node:fs'
 import { readSetting } from '../native.js'
-import { brokerConf } from './broker.js'
+import { brokerConf } from './broker-conf.js'
 import { securityOf } from './inherited-security.js'
 
 /**

@@ -8,21 +8,6 @@ const DEFAULT_PORT = 9876
 /** With fewer nodes, one failure leaves neither a majority nor a second copy. */
 export const MIN_NODES = 3
 
-/** The default `brokerName` of a node. A single broker's default, the host name, would put each node into its own replica group. */
-export const FIRST_GROUP = 'broker-a'
-
-/** Broker settings that let a cluster survive the failure of any one node. The user's settings override them. */
-export const FAILOVER_DEFAULTS = {
-  allAckInSyncStateSet: true,
-  minInSyncReplicas: 2,
-  brokerHeartbeatInterval: 200,
-  // A frozen master or slave is replaced within the 3 s for which a send waits by default.
-  controllerHeartBeatTimeoutMills: 1_500,
-  haMaxTimeSlaveNotCatchup: 1_500,
-  checkSyncStateSetPeriod: 250,
-  syncBrokerMetadataPeriod: 1_000
-}
-
 /** The option `peers`, as a list of `host:port`. */
 export const peers = custom<readonly string[]>([], (key, given) => {
   if (!Array.isArray(given) || !given.every(each => typeof each === 'string')) {
@@ -88,11 +73,4 @@ async function isLocal(host: string): Promise<boolean> {
   // The name of a peer that is down may not resolve.
   const resolved = await lookup(host, { all: true }).catch(() => [])
   return resolved.some(({ address }) => own.has(address) || address.startsWith('127.'))
-}
-
-/** Where a node listens by default: on all interfaces, unless its peers know it by a loopback address. */
-export function listenAddressOf({ host }: Peer): string {
-  if (host === 'localhost') return '127.0.0.1'
-  if (host === '::1' || /^127(?:\.\d+){3}$/.test(host)) return host
-  return host.includes(':') ? '::' : '0.0.0.0'
 }

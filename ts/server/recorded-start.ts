@@ -46,18 +46,17 @@ export function recordedName(root: string, hasOwnNameServer: boolean): string | 
 /**
  * Runs while the broker holds the lock of its store.
  *
- * @param groups the names of its node's replica groups; empty if it is the only one
+ * @param replicaGroups the names of its node's replica groups
  * @returns a warning if it fails, because a broker starts on a full disk too
  */
 export async function recordStart(
   { root, log }: StorePaths,
   conf: string,
-  groups: readonly string[]
+  replicaGroups: readonly string[]
 ): Promise<string[]> {
   try {
     await claimLog({ root, log })
     const { brokerName } = readBrokerConf(conf)
-    const replicaGroups = groups.length > 0 ? groups : [brokerName]
     const start = { brokerName, replicaGroups, role: roleOf(conf), security: readSecurity(conf) }
     await updateRecord(root, { ...recordedPaths(root, log), ...start })
     return []

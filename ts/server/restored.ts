@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { lastBrokerName } from '../data-directory/record.js'
 import { ServerError } from '../errors.js'
-import { brokerConf } from './broker.js'
+import { brokerConf } from './broker-conf.js'
 
 /**
  * The settings saved in a restored directory, which the user's settings override. A name that it was given since

@@ -2,19 +2,44 @@ import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LocatedStore } from '../data-directory/locate.js'
+import { groupsToRun } from '../data-directory/groups.js'
 import { ClientStateError, ConfigError, toError } from '../errors.js'
-import { type NativeBrokerConf, type NativeRunningTime, readBrokerConf, readSetting } from '../native.js'
+import {
+  type NativeBrokerConf,
+  type NativeGroupPlan,
+  type NativeMembership,
+  type NativeNode,
+  nodeSettings,
+  planGroups,
+  readBrokerConf,
+  readSetting
+} from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
-import { type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
-import { asClusterNode } from './cluster-node.js'
-import { NameServer } from './name-server.js'
-import { NodeBrokers, type ServerBroker } from './node-brokers.js'
+import { brokerConf } from './broker-conf.js'
+import type { ServerSecurity, ShutdownSummary } from './broker.js'
+import { checkOwnName, findMembership } from './cluster-node.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
-import { planGroups } from './replica-groups.js'
+import { RunningNode, SINGLE } from './running-node.js'
 import { serverError } from './server-error.js'
 import { checkStandby } from './standby.js'
 import type { VirtualClock } from './virtual-clock.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } from './temporary-directory.js'
+
+type Options = OptionsOf<typeof SERVER_OPTIONS>
+
+/** A server's broker, or its replica of one of several groups. */
+export interface ServerBroker {
+  /** The name that the replicas of its group share. */
+  readonly brokerName: string
+  /** Its `host:port`. */
+  readonly address: string
+  /** `host:port` of its gRPC port; `undefined` without `grpcPort`. */
+  readonly grpcAddress: string | undefined
+  /** Its `host:port` for clients in another network; absent without `outsideAddress`. */
+  readonly outsideAddress?: string
+  /** The directory of its store. */
+  readonly dataDir: string
+}
 
 /**
  * A name server and a broker in this process, ready for clients.
@@ -43,103 +68,80 @@ export class Server {
   readonly security: ServerSecurity
   /** Warnings about unknown or ineffective settings, and about missing protection. */
   readonly warnings: readonly string[]
-  readonly #brokers: NodeBrokers
-  readonly #nameServer: NameServer | undefined
+  readonly #node: RunningNode
   readonly #temporary: boolean
   readonly #clock: VirtualClock | undefined
   #stopped: Promise<ShutdownSummary> | undefined
 
   private constructor(
-    brokers: NodeBrokers,
-    nameServer: NameServer | undefined,
-    nameServerAddress: string,
+    node: RunningNode,
+    plans: readonly NativeGroupPlan[],
     store: LocatedStore,
     temporary: boolean,
     clock: VirtualClock | undefined
   ) {
-    const broker = brokers.first
-    this.#brokers = brokers
-    this.brokers = brokers.described
-    this.#nameServer = nameServer
-    this.nameServerAddress = nameServerAddress
+    const { brokers, nameServer, nameServerAddresses } = node.native
+    const first = brokers[0]!
+    this.#node = node
+    this.brokers = plans.map(({ brokerName, dataDir }, index) => {
+      const { address, grpcAddress, outsideAddress } = brokers[index]!
+      return { brokerName, address, grpcAddress, dataDir, ...(outsideAddress && { outsideAddress }) }
+    })
+    this.nameServerAddress = nameServerAddresses.join(';')
     this.outsideNameServerPort = nameServer?.outsidePort
-    this.brokerAddress = broker.address
-    this.grpcAddress = broker.grpcAddress
-    this.metricsAddress = broker.metricsAddress
+    this.brokerAddress = first.address
+    this.grpcAddress = first.grpcAddress
+    this.metricsAddress = first.metricsAddress
     this.dataDir = store.root
     this.#temporary = temporary
     this.#clock = clock
-    this.warnings = [...new Set([...store.warnings, ...brokers.warnings, ...(nameServer?.warnings ?? [])])]
-    this.security = broker.security
+    this.warnings = [...new Set([...store.warnings, ...node.warnings])]
+    this.security = { tlsMode: first.tlsMode, requiresCredentials: first.requiresCredentials }
   }
 
   /** See {@link startServer}. */
   static async start(given: ServerOptions): Promise<Server> {
-    const own = readOptions('startServer', SERVER_OPTIONS, given)
+    const options = readOptions('startServer', SERVER_OPTIONS, given)
+    const { allowTunnels, outsideNameServerPort: outsidePort } = options
     // A program that only has clients does not load these.
     const { locateStore } = await import('../data-directory/locate.js')
     const { recordedName } = await import('./recorded-start.js')
     const { restoredDefaults } = await import('./restored.js')
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
-    const store = locateStore(own, temporaryDir)
+    const store = locateStore(options, temporaryDir)
     const restored = restoredDefaults(store.root)
-    const isInCluster = own.peers.length > 0 || own.join.length > 0
-    const hasNameServer = isInCluster ? own.join.length === 0 : read(mergedConf(own, store)).namesrvAddrs.length === 0
+    const hasNameServer = isInCluster(options)
+      ? options.join.length === 0
+      : read(mergedConf(options, SINGLE, store)).namesrvAddrs.length === 0
     // A restored directory has its own broker name, which a cluster's default name must not replace.
     const brokerName =
-      readSetting(restored, 'brokerName') || (isInCluster ? undefined : recordedName(store.root, hasNameServer))
-    const options = await asClusterNode({ ...own, configText: brokerConf({ brokerName }) + own.configText })
-    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
-    // Before the name server starts, which needs these settings too, and must not run for a broker that is refused.
-    const { configText, warnings } = await securedConf(options, store, hasNameServer)
+      readSetting(restored, 'brokerName') ||
+      (isInCluster(options) ? undefined : recordedName(store.root, hasNameServer))
+    const { membership, nameServerPort } = await findMembership(options)
+    const merged = mergedConf(options, membership, store, brokerName)
+    checkOwnName(membership, read(merged).brokerName)
+    const { configText, warnings } = await securedConf(merged, options, store, hasNameServer)
     // Each broker adds the restored settings of its own group. Those of the first group also stand for the node.
-    const nodeText = restored + configText
-    const conf = read(nodeText)
-    const { bindAddress, storePathRootDir, namesrvAddrs } = conf
-    if (options.allowTunnels && namesrvAddrs.length > 0 && peers.length === 0) {
+    const conf = read(restored + configText)
+    if (allowTunnels && !hasNameServer) {
       throw new ConfigError(
         'option allowTunnels (--allow-tunnels) belongs on the name servers, and this node runs none; tunnels reach it without the option'
       )
     }
-    const plans = planGroups(conf, options.replicaGroups)
-    checkOutsidePort(options.outsideNameServerPort, conf, hasNameServer)
-    const temporary = storePathRootDir === temporaryDir
-    let nameServer: NameServer | undefined
+    const plans = plan(restored + configText, groupsToRun(conf, options.replicaGroups))
+    checkOutsidePort(outsidePort, conf, hasNameServer)
+    const temporary = conf.storePathRootDir === temporaryDir
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
-      await checkStandby(storePathRootDir, options.standby, namesrvAddrs)
-      if (hasNameServer) {
-        nameServer = await NameServer.startWith(
-          {
-            configText: nodeText,
-            host: bindAddress,
-            port: nameServerPort,
-            outsidePort: options.outsideNameServerPort,
-            peers,
-            advertise,
-            allowTunnels: options.allowTunnels,
-            dataDir: join(storePathRootDir, 'namesrv'),
-            onEvent: line => onEvent?.(`name server: ${line}`)
-          },
-          plans.length
-        )
-        stopBeforeRemoval(storePathRootDir, nameServer.native)
-      }
-      const namesrvAddr =
-        nameServer === undefined || peers.length > 0 ? namesrvAddrs.join(';') : reachable(nameServer.address)
-      const brokers = await NodeBrokers.start(
-        plans,
-        options.position,
-        { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
-        nameServer?.native
-      )
-      const located = { ...store, warnings: [...store.warnings, ...warnings] }
-      return new Server(brokers, nameServer, namesrvAddr, located, temporary, clock)
+      await checkStandby(conf.storePathRootDir, options.standby, conf.namesrvAddrs)
+      const brokers = plans.map(({ settings }) => configText + settings)
+      const nameServer = hasNameServer ? { port: nameServerPort, outsidePort, allowTunnels } : undefined
+      const node = await RunningNode.start({ membership, brokers, nameServer }, options)
+      stopBeforeRemoval(conf.storePathRootDir, node.native)
+      return new Server(node, plans, { ...store, warnings: [...store.warnings, ...warnings] }, temporary, options.clock)
     } catch (error) {
-      // This shutdown rejects only if a failure has stopped the node. That failure is then why the brokers could not start.
-      const failure = await nameServer?.shutdown().then(() => undefined, toError)
       if (temporary) await removeTemporaryDirectory(temporaryDir)
-      throw failure ?? error
+      throw error
     }
   }
 
@@ -151,22 +153,17 @@ export class Server {
 
   /** Resolves if a panic stops it. Its brokers and its name server stop together. @internal */
   get panicked(): Promise<void> {
-    return this.#brokers.first.panicked
+    return this.#node.panicked
   }
 
-  /** For the `broker` command, which drains them before it stops. @internal */
-  get nodeBrokers(): NodeBrokers {
-    return this.#brokers
-  }
-
-  /** For `startCluster()`; `undefined` unless it runs a controller. @internal */
-  runningTime(): NativeRunningTime | undefined {
-    return this.#nameServer?.native.runningTime(this.#brokers.natives) ?? undefined
+  /** For the `broker` command, which drains it before it stops, and for `startCluster()`. @internal */
+  get native(): NativeNode {
+    return this.#node.native
   }
 
   /** Whether the server started a name server itself. */
   get hasNameServer(): boolean {
-    return this.#nameServer !== undefined
+    return this.#node.native.nameServer !== null
   }
 
   /**
@@ -190,22 +187,29 @@ export class Server {
 
   async #shutdown(): Promise<ShutdownSummary> {
     try {
-      return await this.#brokers.shutdown()
+      return (await this.#node.shutdown()).brokers!
     } finally {
-      try {
-        await this.#nameServer?.shutdown()
-      } finally {
-        if (this.#temporary) await removeTemporaryDirectory(this.dataDir)
-      }
+      if (this.#temporary) await removeTemporaryDirectory(this.dataDir)
     }
   }
 }
 
-/** The defaults, the user's text, and the user's options; the last duplicate key wins. */
-function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedStore): string {
-  const { host, port, grpcPort, metricsPort, advertise, nameServers, config, configText } = options
-  const defaults = { listenPort: 0 }
-  const given = {
+function isInCluster(options: Options): boolean {
+  return options.peers.length > 0 || options.join.length > 0
+}
+
+/** The defaults, the user's text, the user's options and the option `config`; the last duplicate key wins. */
+function mergedConf(options: Options, membership: NativeMembership, store: LocatedStore, brokerName?: string): string {
+  const { host, port, grpcPort, metricsPort, advertise, nameServers, nameServerCredentials } = options
+  const defaults = {
+    listenPort: 0,
+    brokerName,
+    innerClientAuthenticationCredentials: isInCluster(options) ? nameServerCredentials : undefined
+  }
+  const ofOptions = {
+    ...options.tls,
+    ...options.auth,
+    namesrvCredentials: nameServerCredentials,
     bindAddress: host,
     listenPort: port,
     grpcPort,
@@ -213,34 +217,41 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedSto
     outsideAddress: options.outsideAddress,
     metricsExporterType: metricsPort === undefined ? undefined : 'PROM',
     metricsPromExporterPort: metricsPort,
-    namesrvAddr: nameServers.length === 0 ? undefined : nameServers.join(';'),
-    ...config,
-    ...store.settings
+    namesrvAddr: nameServers.length === 0 ? undefined : nameServers.join(';')
   }
-  const security = { ...options.tls, ...options.auth, namesrvCredentials: options.nameServerCredentials }
-  return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
+  const given = brokerConf(defaults) + options.configText + brokerConf(ofOptions)
+  return nodeSettings(membership, given, brokerConf({ ...options.config, ...store.settings }))
 }
 
 /**
- * {@link mergedConf}, with what the directory has inherited, and with a node's certificate for its own connections.
+ * The `merged` settings, with what the directory has inherited, and with a node's certificate for its own connections.
  *
  * @throws ConfigError if that would not protect the directory
  */
 async function securedConf(
-  options: OptionsOf<typeof SERVER_OPTIONS>,
+  merged: string,
+  options: Options,
   store: LocatedStore,
   hasNameServer: boolean
 ): Promise<{ configText: string; warnings: readonly string[] }> {
   const { checkStart } = await import('./recorded-start.js')
   const { inheritNameServerCredentials } = await import('./inherited-security.js')
   const { defaultClientCertificate } = await import('./node-certificate.js')
-  const given = mergedConf(options, store) + brokerConf({ allowUnsecured: options.allowUnsecured || undefined })
+  const given = merged + brokerConf({ allowUnsecured: options.allowUnsecured || undefined })
   const inherited = checkStart(store, given).defaults + given
-  const hasPeers = options.peers.length > 0
-  const conf = inherited + (hasPeers || options.join.length > 0 ? defaultClientCertificate(inherited) : '')
+  const conf = inherited + (isInCluster(options) ? defaultClientCertificate(inherited) : '')
   if (!hasNameServer) return { configText: conf, warnings: [] }
-  const { defaults, warnings } = inheritNameServerCredentials(store.root, conf, hasPeers)
+  const { defaults, warnings } = inheritNameServerCredentials(store.root, conf, options.peers.length > 0)
   return { configText: conf + defaults, warnings }
+}
+
+/** @throws ConfigError if the ports of the replica groups do not fit */
+function plan(configText: string, groups: number): NativeGroupPlan[] {
+  try {
+    return planGroups(configText, groups)
+  } catch (cause) {
+    throw new ConfigError(toError(cause).message, { cause })
+  }
 }
 
 /** @throws ConfigError if a node has an outside port that could not serve its routes */
@@ -261,17 +272,12 @@ function read(configText: string): NativeBrokerConf {
   }
 }
 
-/** Converts a listen address to one to connect to: a wildcard becomes loopback. */
-function reachable(address: string): string {
-  return address.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:')
-}
-
 /**
  * Starts a name server and a broker in this process, and resolves once clients can connect. By default they listen on
  * free loopback ports and use a temporary data directory.
  *
  * If the process exits without `shutdown()`, it stops the servers in a temporary directory and removes the directory. It
- * waits at most five seconds for each broker and name server. The directory may stay if the server is still starting, or
+ * waits at most five seconds for each server. The directory may stay if the server is still starting, or
  * runs in a worker thread that is terminated.
  * @throws ConfigError if an option is unknown or invalid, or a directory that comes from a secured server would start
  *   unsecured or lacks its certificate

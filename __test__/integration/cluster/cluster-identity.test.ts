@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, Broker, type ClusterNode, NameServer, startCluster, startServer } from '../../../ts/index.js'
-import { FAILOVER_DEFAULTS } from '../../../ts/server/peers.js'
+import { FAILOVER_DEFAULTS } from '../../support/servers/failover-defaults.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 

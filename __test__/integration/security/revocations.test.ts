@@ -6,7 +6,7 @@ import { Network } from '../../../ts/cluster/network.js'
 import { Relay } from '../../../ts/cluster/relay.js'
 import { examineClusterState } from '../../../ts/doctor/cluster-state.js'
 import { Admin, PushConsumer, type Server, startServer } from '../../../ts/index.js'
-import { PORT_STRIDE } from '../../../ts/server/replica-groups.js'
+import { PORT_STRIDE } from '../../../ts/native.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 

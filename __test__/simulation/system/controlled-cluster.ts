@@ -1,5 +1,5 @@
 import { type PortReservation, reservePorts } from '../../../ts/cluster/ports.js'
-import { FAILOVER_DEFAULTS } from '../../../ts/server/peers.js'
+import { FAILOVER_DEFAULTS } from '../../support/servers/failover-defaults.js'
 import { DAY, type Timeline } from '../model/time.js'
 import { Cluster } from './cluster.js'
 import type { Link } from './link.js'

@@ -1,4 +1,4 @@
-import { groupName } from '../../../ts/server/replica-groups.js'
+import { groupName } from '../../../ts/native.js'
 import type { Timeline } from '../model/time.js'
 import { ControlledCluster, type ReplicaLinks, linksOf } from './controlled-cluster.js'
 import { Link } from './link.js'

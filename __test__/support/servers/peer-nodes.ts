@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { reservePorts } from '../../../ts/cluster/ports.js'
 import { type Server, type ServerOptions, startServer } from '../../../ts/index.js'
-import { PORT_STRIDE } from '../../../ts/server/replica-groups.js'
+import { PORT_STRIDE } from '../../../ts/native.js'
 import { TemporaryDirectory } from '../owned.js'
 
 const NODES = [0, 1, 2]

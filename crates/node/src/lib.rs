@@ -2,6 +2,7 @@
 
 mod backup;
 mod backup_topic;
+mod callback;
 mod channels;
 mod clock;
 mod codec;
@@ -21,6 +22,8 @@ mod recovery;
 mod running_time;
 mod sends;
 mod server;
+mod server_settings;
+mod server_start;
 mod store;
 mod store_inspect;
 mod store_put;

@@ -26,6 +26,8 @@ pub(crate) struct Disk {
 pub(crate) struct Behavior {
     /// Syncs of paths with this text take so many milliseconds.
     pub(crate) slow: Option<(&'static str, Range<u64>)>,
+    /// The next broker takes so long to open its store.
+    pub(crate) slow_start: Option<Duration>,
     /// No sync ends.
     pub(crate) hangs: bool,
     /// A sync has met that.
@@ -67,6 +69,9 @@ impl Disk {
                 trace!("dies before {operation:?} of {}", path.display());
                 kernel::kill(kernel::own_pid());
             }
+            let is_of_broker = path.parent() == Some(Path::new(STORE)) && !has("namesrv");
+            let delay = behavior.lock().slow_start.take_if(|_| is_of_broker);
+            delay.into_iter().for_each(kernel::sleep);
             match operation {
                 Operation::Sync | Operation::SyncDir => {
                     kernel::sleep(Duration::from_micros(100) + random::millis(sync_ms.unwrap_or(0..2)));

@@ -17,6 +17,7 @@ use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
 use crate::node::{Flags, Node};
 use crate::plan::Plan;
+use crate::process::Stop;
 use crate::rolling::restart_in_turn;
 use crate::serving::expect_service;
 
@@ -56,10 +57,11 @@ const WRONG_CLOCK: &str = "a wrong clock";
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 30] = [
+const KINDS: [Kind; 31] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
+    ("a stop without a drain", Plan::is_cluster, |faults, host| faults.cluster.node(host).stop_by(Stop::Shutdown)),
     ("a crash in a file call", |_| true, crash_in_call),
     ("a power cut", |_| true, cut_power),
     ("a crash of all nodes", Plan::is_cluster, crash_all),

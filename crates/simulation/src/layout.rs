@@ -3,14 +3,13 @@
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
+use rocketmq_server::{FIRST_GROUP, PORT_STRIDE, group_directory, group_name};
+
 use crate::client::BROKER_PORT;
 use crate::disk::STORE;
 use crate::kernel::Host;
 use crate::kernel::network::address;
 use crate::kernel::random::{one_in, pick};
-
-/// `PORT_STRIDE` of `ts/server/replica-groups.ts`.
-const PORT_STRIDE: u16 = 10;
 
 pub(crate) const NODES_PER_SET: Host = 3;
 /// The first site has the hosts from 1 on, and the second those from 11 on.
@@ -89,8 +88,8 @@ impl Group {
     /// It is the same at both sites.
     pub(crate) fn name(self) -> String {
         match self.set.index {
-            0 => format!("broker-{}", self.letter()),
-            index => format!("set{}-{}", index + 1, self.letter()),
+            0 => group_name(FIRST_GROUP, self.index),
+            index => group_name(&format!("set{}-a", index + 1), self.index),
         }
     }
 
@@ -99,13 +98,6 @@ impl Group {
     }
 
     pub(crate) fn root(self) -> PathBuf {
-        match self.index {
-            0 => STORE.into(),
-            _ => Path::new(STORE).join(format!("group-{}", self.letter())),
-        }
-    }
-
-    fn letter(self) -> char {
-        char::from(b'a' + self.index)
+        group_directory(Path::new(STORE), self.index)
     }
 }

@@ -6,23 +6,22 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_broker::{BrokerConfig, BrokerConfigFile, BrokerEvent, EventSink, Placement};
-use rocketmq_env::{FaultFs, Fs};
+use rocketmq_broker::{BrokerConfig, BrokerConfigFile, BrokerEvent, EventSink};
+use rocketmq_env::FaultFs;
 use rocketmq_log::with_causes;
-use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServerConfig};
+use rocketmq_namesrv::{Event, EventListener, NameServerConfig};
 use rocketmq_remoting::PoolLimits;
+use rocketmq_server::{Membership, NodeConfig, Peers, plan_groups};
 use serde_json::json;
 
-use crate::client::{ADMIN, ADMIN_PASSWORD, METRICS_PORT, NAME_SERVER_PORT, until};
-use crate::disk::Disk;
+use crate::client::{ADMIN, ADMIN_PASSWORD, BROKER_PORT, METRICS_PORT, NAME_SERVER_PORT, until};
+use crate::disk::{Disk, STORE};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
 use crate::layout::{Group, Set};
 use crate::outside;
 use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan, SMALL_DISK_BYTES};
-use crate::process::Process;
-
-pub(crate) const CONTROLLER_DIRECTORY: &str = "/controller";
+use crate::process::{Process, Stop};
 
 /// Small files roll over, and short intervals pass, within a run.
 const SETTINGS: &str = "
@@ -42,18 +41,6 @@ transactionCheckMax=10000
 liteSubscriptionCheckTimeoutMills=1000000000
 cleanResourceInterval=500
 deleteCommitLogFilesInterval=1
-";
-
-/// `FAILOVER_DEFAULTS` of `ts/server/peers.ts`.
-const CLUSTER_SETTINGS: &str = "
-enableControllerMode=true
-allAckInSyncStateSet=true
-minInSyncReplicas=2
-brokerHeartbeatInterval=200
-controllerHeartBeatTimeoutMills=1500
-haMaxTimeSlaveNotCatchup=1500
-checkSyncStateSetPeriod=250
-syncBrokerMetadataPeriod=1000
 ";
 
 /// Counts starts and changes of a role, after which a broker may repeat its last deliveries.
@@ -86,8 +73,7 @@ pub(crate) struct Node {
     /// Those of its next start.
     pub(crate) flags: Flags,
     plan: Plan,
-    /// With the channel that stands for `SIGTERM`.
-    process: Option<(Pid, mpsc::Sender<()>)>,
+    process: Option<(Pid, mpsc::Sender<Stop>)>,
 }
 
 impl Node {
@@ -121,21 +107,27 @@ impl Node {
         }
         self.stalled = Arc::default();
         let process = self.new_process();
-        let (signal, signals) = mpsc::channel();
+        let (stop, stops) = mpsc::channel();
+        let own_stop = stop.clone();
         let main = move || {
             trace!("starts");
             TAKEOVERS.fetch_add(1, Ordering::Relaxed);
-            match process.run(&signals) {
+            match process.run(own_stop, &stops) {
                 Ok(()) => trace!("has stopped"),
-                Err(error) => trace!("exits: {}", with_causes(&*error)),
+                Err(error) => trace!("exits: {}", with_causes(&error)),
             }
         };
-        self.process = Some((kernel::spawn(self.host, &format!("node {}", self.host), main), signal));
+        self.process = Some((kernel::spawn(self.host, &format!("node {}", self.host), main), stop));
     }
 
+    /// Sends `SIGTERM`, and waits for the end.
     pub(crate) fn stop(&self) {
+        self.stop_by(Stop::Signal(Duration::ZERO));
+    }
+
+    pub(crate) fn stop_by(&self, how: Stop) {
         // It may have ended already.
-        self.process.iter().for_each(|(_, signal)| _ = signal.send(()));
+        self.process.iter().for_each(|(_, stop)| _ = stop.send(how));
         until(|| self.pid().map_or(Ok(()), |_| Err(format!("node {} does not stop", self.host))));
     }
 
@@ -147,8 +139,7 @@ impl Node {
     pub(crate) fn verify(&self) {
         self.disk.files.kill_process();
         self.disk.undo_flips_beyond_repair();
-        for group in self.groups() {
-            let store = self.broker_config(group).store;
+        for BrokerConfig { store, .. } in self.broker_configs() {
             let report = rocketmq_broker::verify(&store, &self.disk.files.process(), |_, _| ()).unwrap();
             trace!("node {} has {} records, and {} in its archive", self.host, report.records, report.archived_records);
             assert!(report.faults.is_empty(), "store verify finds faults on node {}: {:?}", self.host, report.faults);
@@ -157,8 +148,7 @@ impl Node {
 
     /// The addresses in `--join`, or in the `--peers` of the first set.
     pub(crate) fn name_servers(&self) -> Vec<String> {
-        let hosts = self.plan.hosts_of(self.set.first());
-        hosts.into_iter().map(|host| address(host, NAME_SERVER_PORT).to_string()).collect()
+        self.addresses_of(self.set.first())
     }
 
     /// In its `--peers`.
@@ -166,78 +156,79 @@ impl Node {
         self.plan.hosts_of(self.set).iter().position(|host| *host == self.host)
     }
 
+    /// From its `--peers`, `--join` and `--standby`.
+    fn membership(&self) -> Membership {
+        let Some(own) = self.position() else { return Membership::Standby { controllers: self.name_servers() } };
+        let peers = Peers { addresses: self.addresses_of(self.set), own };
+        match (self.plan.is_cluster(), self.has_name_server()) {
+            (false, _) => Membership::Single,
+            (true, true) => Membership::FirstSet(peers),
+            (true, false) => Membership::FurtherSet { peers, controllers: self.name_servers() },
+        }
+    }
+
+    fn addresses_of(&self, set: Set) -> Vec<String> {
+        self.plan.hosts_of(set).into_iter().map(|host| address(host, NAME_SERVER_PORT).to_string()).collect()
+    }
+
     fn new_process(&self) -> Process {
-        let fs = self.disk.mount();
-        let brokers: Vec<_> = self.groups().into_iter().map(|group| self.broker_config(group)).collect();
         let mut limits = PoolLimits::default();
         // The links of a larger layout would fill so small a pool by themselves.
         if self.plan.is_plain() {
             limits.connections = MAX_CONNECTIONS;
         }
-        let name_server = self.has_name_server().then(|| self.name_server_config(&fs, &brokers));
-        Process { fs, limits, name_server, brokers }
+        // A store can be slow to open, so one broker may found the cluster before the others have registered.
+        if random::one_in(2) {
+            self.disk.behavior.lock().slow_start = Some(random::millis(0..1_000));
+        }
+        let brokers = self.broker_configs();
+        let config = NodeConfig {
+            membership: self.membership(),
+            name_server: self.has_name_server().then(|| self.name_server_config(&brokers[0])),
+            brokers,
+            fs: self.disk.mount(),
+            message_clock: None,
+        };
+        Process { config, limits }
     }
 
-    fn name_server_config(&self, fs: &Arc<dyn Fs>, brokers: &[BrokerConfig]) -> NameServerConfig {
-        let controller = ControllerConfig {
-            peers: self.name_servers(),
-            index: self.position().unwrap(),
-            directory: CONTROLLER_DIRECTORY.into(),
-            brokers: brokers.len(),
-        };
-        let mut security = brokers[0].security.clone().for_own_name_server();
-        security.has_own_name_server = !self.plan.is_cluster();
+    fn name_server_config(&self, first: &BrokerConfig) -> NameServerConfig {
         NameServerConfig {
-            listen: address(self.host, NAME_SERVER_PORT).into(),
             outside_port: self.plan.has_outside.then_some(outside::NAME_SERVER_PORT),
-            fs: Arc::clone(fs),
-            controller: self.plan.is_cluster().then_some(controller),
-            has_replica: true,
-            security,
             on_event: EventListener::new(|event: Event| {
                 let text = event.into_text();
                 LEADER_CHANGES.fetch_add(text.contains("have a new leader").into(), Ordering::Relaxed);
                 kernel::trace(&text);
             }),
-            ..NameServerConfig::default()
+            ..NodeConfig::name_server_beside(first, NAME_SERVER_PORT)
         }
     }
 
-    /// As `ts/server/node-brokers.ts` places it.
-    fn placement(&self, group: Group) -> Placement {
-        let is_further_set = !self.has_name_server() && !self.is_standby();
-        let mut placement = Placement {
-            founders: if is_further_set { self.plan.nodes.into() } else { 0 },
-            has_name_server: self.has_name_server(),
-            ..Placement::default()
-        };
-        if self.plan.layout.groups > 1 {
-            placement.groups = self.groups().into_iter().map(Group::name).collect();
-            placement.is_preferred = self.position() == Some(group.index.into());
-        }
-        placement
+    /// One for each replica group.
+    pub(crate) fn broker_configs(&self) -> Vec<BrokerConfig> {
+        let parse = |text: &str| BrokerConfigFile::parse(text).unwrap().config;
+        let first = self.membership().settings(&self.given_settings(), "");
+        let plans = plan_groups(&parse(&first), self.plan.layout.groups).unwrap();
+        plans.into_iter().map(|plan| self.instrumented(parse(&(first.clone() + &plan.settings)))).collect()
     }
 
-    pub(crate) fn broker_config(&self, group: Group) -> BrokerConfig {
+    /// Its flags and its `broker.conf`.
+    fn given_settings(&self) -> String {
         let Plan { log_file_bytes, save_ms, timer_precision_ms, compresses, .. } = self.plan;
-        let name = group.name();
-        let listen = group.address_on(self.host);
-        let (ip, port) = (listen.ip(), listen.port());
-        let root = group.root().display().to_string();
-        let peers = self.name_servers().join(";");
+        let name = self.set.first_group().name();
+        let listen = address(self.host, BROKER_PORT);
+        let ip = listen.ip();
         let flush = if self.plan.sync_flush { "SYNC_FLUSH" } else { "ASYNC_FLUSH" };
         let levels = DELAY_LEVELS_MS.map(|ms| format!("{}s", ms / 1_000)).join(" ");
         let mut text = format!(
             "{SETTINGS}
             brokerName={name}
             bindAddress={ip}
-            brokerIP1={ip}
-            listenPort={port}
+            listenPort={BROKER_PORT}
             metricsExporterType=PROM
             metricsPromExporterHost={ip}
             metricsPromExporterPort={METRICS_PORT}
-            namesrvAddr={peers}
-            storePathRootDir={root}
+            storePathRootDir={STORE}
             flushDiskType={flush}
             wireCompression={compresses}
             messageDelayLevel={levels}
@@ -247,20 +238,17 @@ impl Node {
             flushConsumeQueueThoroughInterval={save_ms}
             timerPrecisionMs={timer_precision_ms}"
         );
-        if self.plan.is_cluster() {
-            text += &format!("{CLUSTER_SETTINGS}controllerAddr={peers}");
-        }
         if self.plan.has_outside && !self.is_standby() {
             text += &format!("\noutsideAddress={}", outside::address_of(listen));
-        }
-        if self.is_standby() {
-            text += "\nasyncLearner=true";
         }
         if self.plan.layout.has_users {
             text += &security_settings(self.flags);
         }
-        let mut config = BrokerConfigFile::parse(&text).unwrap().config;
-        config.placement = self.placement(group);
+        text
+    }
+
+    /// Adds a listener, and limits of retention that are too small for a `broker.conf`.
+    fn instrumented(&self, mut config: BrokerConfig) -> BrokerConfig {
         if self.plan.has_small_disk {
             config.store.retention.min_free_bytes = Some(FaultFs::DISK_BYTES - SMALL_DISK_BYTES);
         } else if self.plan.is_flooded {
@@ -269,7 +257,7 @@ impl Node {
             config.store.retention.file_reserved_time = Duration::from_secs(2);
             config.store.retention.delete_when = (0..24).collect();
         }
-        let stalled = Arc::clone(&self.stalled);
+        let (name, stalled) = (config.broker_name.clone(), Arc::clone(&self.stalled));
         config.events = EventSink::new(move |event| {
             trace!("{name}: {event}");
             match event {

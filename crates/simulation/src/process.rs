@@ -1,76 +1,40 @@
-//! The process of a node: its name server and brokers, wired as `crates/node/src/server.rs` does.
+//! The process of a node, as the `broker` command runs it.
 
-use std::error::Error;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
+use std::time::Duration;
 
-use rocketmq_broker::{Broker, BrokerConfig, OwnController};
-use rocketmq_env::panics::FaultDomain;
-use rocketmq_env::{Clocks, Fs, SystemClock};
-use rocketmq_namesrv::{NameServer, NameServerConfig};
-use rocketmq_remoting::{EventLoops, PoolLimits};
+use rocketmq_log::with_causes;
+use rocketmq_remoting::PoolLimits;
+use rocketmq_server::{Node, NodeConfig, NodeError, NodeThreads};
 
-use crate::kernel::{self, random};
+const EVENT_LOOPS: usize = 2;
+
+/// How a process is asked to end.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Stop {
+    /// `SIGTERM`, with this `--drain-timeout`.
+    Signal(Duration),
+    /// `server.shutdown()`, which a node also gets when it has failed.
+    Shutdown,
+}
 
 pub(crate) struct Process {
-    pub(crate) fs: Arc<dyn Fs>,
+    pub(crate) config: NodeConfig,
     pub(crate) limits: PoolLimits,
-    pub(crate) name_server: Option<NameServerConfig>,
-    /// One for each replica group.
-    pub(crate) brokers: Vec<BrokerConfig>,
 }
 
 impl Process {
-    /// Serves until a signal comes.
-    pub(crate) fn run(self, signals: &mpsc::Receiver<()>) -> Result<(), Box<dyn Error>> {
-        FaultDomain::default().run(|| self.serve(signals))
-    }
-
-    fn serve(self, signals: &mpsc::Receiver<()>) -> Result<(), Box<dyn Error>> {
-        let clock = Arc::new(SystemClock::new());
-        let name_server_loop = EventLoops::with_limits(1, "namesrv", self.limits)?;
-        let loops = EventLoops::with_limits(2, "broker", self.limits)?;
-        loops.spawn(exit_on_failure(FaultDomain::current()));
-        let name_server = match self.name_server {
-            Some(config) => Some(NameServer::start(config, &name_server_loop, clock.clone())?),
-            None => None,
-        };
-        // A store can be slow to open, so one broker may found the cluster before the others have registered.
-        if random::one_in(2) {
-            kernel::sleep(random::millis(0..1_000));
-        }
-        let mut brokers = Vec::new();
-        for mut config in self.brokers {
-            config.own_controller = name_server.as_ref().and_then(NameServer::controller_votes).map(OwnController::new);
-            let name = config.broker_name.clone();
-            let cluster = config.broker_cluster_name.clone();
-            let clocks = Clocks::same(clock.clone());
-            let broker = Broker::start_beside(brokers.first(), config, &loops, Arc::clone(&self.fs), clocks)?;
-            if let Some(name_server) = &name_server {
-                name_server.add_own_broker(broker.advertised_addr(), broker.local_addr());
-                if let Some(claim) = broker.store_claim() {
-                    name_server.set_store(&name, &claim);
-                }
+    /// Serves until `stops` has a request. The node sends one to `own_stop` when it learns that another site has taken
+    /// over.
+    pub(crate) fn run(self, own_stop: mpsc::Sender<Stop>, stops: &mpsc::Receiver<Stop>) -> Result<(), NodeError> {
+        let node = Node::start(self.config, NodeThreads::start(EVENT_LOOPS, self.limits)?, drop)?;
+        node.threads().on_failure(move |_| _ = own_stop.send(Stop::Shutdown));
+        if let Ok(Stop::Signal(clients_timeout)) = stops.recv() {
+            match node.drain(clients_timeout, |awaited| trace!("waits for {awaited}")) {
+                Ok(drained) => trace!("{drained:?}"),
+                Err(error) => trace!("stops without a complete hand-over: {}", with_causes(&error)),
             }
-            loops.first().block_on(broker.registered());
-            if let Some(name_server) = &name_server {
-                name_server.accept_users_of(broker.access_control(), cluster);
-            }
-            brokers.push(broker);
         }
-        signals.recv()?;
-        for broker in brokers.iter().rev() {
-            loops.first().block_on(broker.shutdown())?;
-        }
-        if let Some(name_server) = name_server {
-            loops.first().block_on(name_server.shutdown());
-        }
-        Ok(())
+        node.shutdown().map(drop)
     }
-}
-
-/// A node stops in this way when it learns that another site has taken over.
-async fn exit_on_failure(domain: FaultDomain) {
-    let reason = domain.failed().await;
-    trace!("exits: {reason}");
-    kernel::kill(kernel::own_pid());
 }

@@ -1,21 +1,17 @@
 /** Drains a node and waits for the result. The controller moves the node's masters, and the node reports how long clients still need it. */
 import { InvalidArgumentError, RouteError, TimeoutError, quoted } from '../../errors.js'
 import { span } from '../../format.js'
-import { controllersSuffice, replicasSuffice } from '../../native.js'
+import { NativeDrain, controllersSuffice, replicasSuffice } from '../../native.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { pause, timers } from '../../timers.js'
-import type { ControllerStatus, Replica, ReplicaGroup } from './failover-state.js'
+import type { ControllerStatus, ReplicaGroup } from './failover-state.js'
 import { parseProperties } from '../requests/properties.js'
 import { type AdminCallOptions, type AdminRequests, orIfUnsupported } from '../requests/requests.js'
 import { ResponseBody } from '../requests/response-body.js'
 
 const DEFAULT_TIMEOUT_MS = 60_000
 /** The pause between two looks at the cluster. */
-export const POLL_MS = 100
-/** A controller that has not heard of the drain by then is Apache's, or of an earlier release. */
-const CONTROLLER_PATIENCE_MS = 3_000
-/** For a node that cannot tell which clients it has: Apache's refresh their routes every 30 s. */
-const ROUTE_REFRESH_MS = 32_000
+const POLL_MS = 100
 
 /** Options of `admin.replicas.drain()`. */
 export interface DrainOptions extends AdminCallOptions {
@@ -38,9 +34,6 @@ export interface DrainResult {
 
 type Where = AdminCallOptions & { readonly controllers: readonly string[] }
 
-/** Has the replica with the id `to` elected. */
-type HandOver = (brokerName: string, to: number) => Promise<unknown>
-
 /** The calls to the controller. */
 interface Controller {
   groups(names: readonly string[], where: Where): Promise<ReplicaGroup[]>
@@ -49,7 +42,7 @@ interface Controller {
 }
 
 /** What a node reports about its drain. */
-export interface DrainedNode {
+interface DrainedNode {
   readonly controllers: readonly string[]
   readonly brokerNames: readonly string[]
   /** Of its brokers, as the controller knows them. */
@@ -69,18 +62,20 @@ export async function drain(
   { timeoutMs = DEFAULT_TIMEOUT_MS, onProgress, signal }: DrainOptions
 ): Promise<DrainResult> {
   if (!(timeoutMs >= 0)) throw new InvalidArgumentError(`timeoutMs must be 0 or more, not ${quoted(timeoutMs)}`)
-  const progress = new Drain()
+  const [progress, startMs] = [new NativeDrain(), timers.now()]
   for (let reported: string | undefined; ; await pause(POLL_MS)) {
     const node = await orIfUnsupported(askNode(requests, address, { signal }), () =>
       surveyOlderNode(requests, controller, address, { signal })
     )
     const where = { controllers: node.controllers, signal }
     const groups = await groupsOf(node, controller, where)
-    let outcome = await progress.step(node, groups, (name, to) => controller.handOver(name, { ...where, to }))
+    const { drained, awaited, handOver } = progress.step(node, groups, timers.now() - startMs)
+    if (handOver !== undefined) await controller.handOver(handOver.brokerName, { ...where, to: handOver.to })
+    let outcome: DrainResult | string = drained ?? awaited!
     if (typeof outcome !== 'string' && node.controllers.length > 0)
       outcome = judgeStop(node, groups, await controller.controllers(where), outcome)
     if (typeof outcome !== 'string') return outcome
-    if (timers.now() - progress.startMs >= timeoutMs)
+    if (timers.now() - startMs >= timeoutMs)
       throw new TimeoutError(`${address} is not drained after ${span(timeoutMs)} of waiting for ${outcome}`, timeoutMs)
     if (outcome !== reported) onProgress?.(outcome)
     reported = outcome
@@ -126,63 +121,9 @@ function judgeStop(
   return tooFewReplicas.length > 0 ? { ...result, tooFewReplicas } : result
 }
 
-/** The move of a node's masters and clients, from one look at the cluster to the next. */
-export class Drain {
-  readonly startMs = timers.now()
-  readonly #led = new Set<string>()
-  /** By broker name and id, the replicas that have been complete during the drain. */
-  readonly #complete = new Set<string>()
-  #lastLedMs = -Infinity
-
-  /** The result, or what it waits for. `groups` are those of the node, as the controller has just described them. */
-  async step(node: DrainedNode, groups: readonly ReplicaGroup[], handOver: HandOver): Promise<DrainResult | string> {
-    for (const name of node.leads) this.#led.add(name)
-    for (const { brokerName, replicas } of groups)
-      for (const { id } of replicas.filter(({ eligible }) => eligible)) this.#complete.add(`${brokerName} ${id}`)
-    if (groups.length === 0) return this.#result(node.leads)
-    const isOwn = (replica: Replica | undefined): boolean => node.addresses.includes(replica?.address ?? '')
-    const kept: string[] = []
-    for (const { brokerName, master, replicas } of groups) {
-      // Right after an election the slaves are only eligible.
-      const others = replicas.filter(each => !isOwn(each) && each.alive && each.eligible)
-      if (isOwn(master)) {
-        this.#led.add(brokerName)
-        const fit = others.filter(({ impaired, wrongClock, draining }) => (!impaired || wrongClock) && !draining)
-        if (fit.length === 0) {
-          kept.push(brokerName)
-          continue
-        }
-        const isUnknown = node.clientsNeedMs === undefined || timers.now() - this.startMs > CONTROLLER_PATIENCE_MS
-        const to = fit.find(({ inSync }) => inSync)?.id
-        if (to !== undefined && isUnknown && !master!.draining) await handOver(brokerName, to)
-        this.#lastLedMs = timers.now()
-      }
-      if (isOwn(master) || (master?.alive && node.leads.includes(brokerName))) return `another master of ${brokerName}`
-      const joining = replicas.find(each => !isOwn(each) && this.#isExpected(brokerName, each) && !each.inSync)
-      if (joining !== undefined && master?.alive)
-        return `${joining.address} to be in sync with the master of ${brokerName}`
-    }
-    const clientsNeedMs = node.clientsNeedMs ?? this.#lastLedMs + ROUTE_REFRESH_MS - timers.now()
-    if (kept.length === 0 && clientsNeedMs > 0) return "Apache's clients to refresh their routes"
-    return this.#result(kept)
-  }
-
-  #isExpected(brokerName: string, { id, alive }: Replica): boolean {
-    return alive && this.#complete.has(`${brokerName} ${id}`)
-  }
-
-  #result(kept: readonly string[]): DrainResult {
-    return { handedOver: [...this.#led].filter(name => !kept.includes(name)).toSorted(), kept }
-  }
-}
-
 async function askNode(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<DrainedNode> {
   const { body } = await requests.invoke(address, RequestCode.DRAIN_NODE, {}, options)
-  return parseDrainedNode(ResponseBody.parse('the state of the drain', body))
-}
-
-/** Reads a node's response to the request for a drain. */
-export function parseDrainedNode(node: ResponseBody): DrainedNode {
+  const node = ResponseBody.parse('the state of the drain', body)
   const replicas = node.objects('replicas')
   return {
     controllers: node.texts('controllers'),

@@ -1,14 +1,13 @@
 /** What both commands need to know of a node's data directory. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { groupDirectory, storedGroups } from '../../data-directory/groups.js'
+import { storedGroups } from '../../data-directory/groups.js'
 import { storeIn } from '../../data-directory/locate.js'
 import { checkedStoreIn } from '../../data-directory/log.js'
 import { readRecord } from '../../data-directory/record.js'
 import { knownSecurity } from '../../data-directory/replica.js'
-import { tryLock } from '../../native.js'
+import { tryLock, FIRST_GROUP, groupDirectory } from '../../native.js'
 import { flagsFor } from '../../server/inherited-security.js'
-import { FIRST_GROUP } from '../../server/peers.js'
 import { quotedPath } from '../shell.js'
 
 /** The directories of its replica groups, the first one first. @throws Error unless it is the directory of a node that is stopped */

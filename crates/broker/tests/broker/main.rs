@@ -5,6 +5,7 @@ mod administration;
 mod backlog;
 mod client_calls;
 mod clients;
+mod copied_deletions;
 mod counters;
 mod delays;
 mod deletion;

@@ -1,20 +1,25 @@
 //! `site take-over` and `site rejoin` on a stopped node, as `ts/cli/site` runs them.
+//!
+//! The real commands find the sizes of the files on the disk. Where they find none, their default index would fill
+//! 400 MB of a simulated disk, so these take the node's settings.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use rocketmq_broker::BrokerConfig;
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
 use rocketmq_env::{Clocks, SystemClock};
+use rocketmq_server::controller_directory;
 
 use crate::client::{Attempt, Client};
 use crate::cluster::Cluster;
+use crate::disk::STORE;
 use crate::kernel;
-use crate::node::{CONTROLLER_DIRECTORY, Node};
+use crate::node::Node;
 
 /// Makes a standby a node of its set at the other site.
 pub(super) fn take_over(standby: &mut Node) {
     let fs = standby.disk.mount();
-    let configs = configs_of(standby);
+    let configs = standby.broker_configs();
     let name_servers = standby.name_servers();
     kernel::run(standby.host, "take-over", move || {
         for (index, config) in configs.into_iter().enumerate().rev() {
@@ -28,7 +33,7 @@ pub(super) fn take_over(standby: &mut Node) {
 /// Makes a node of the lost site a standby of the cluster that has taken over.
 pub(super) fn rejoin(node: &mut Node, take_overs: Vec<Vec<u8>>) {
     let fs = node.disk.mount();
-    let configs = configs_of(node);
+    let configs = node.broker_configs();
     kernel::run(node.host, "rejoin", move || {
         for config in configs {
             let position = rocketmq_broker::unreplicated_from(&config.store.root, &take_overs, &fs).unwrap();
@@ -36,7 +41,7 @@ pub(super) fn rejoin(node: &mut Node, take_overs: Vec<Vec<u8>>) {
             rocketmq_broker::rejoin(config.store, position, &fs, &clocks()).unwrap();
         }
     });
-    node.disk.list(CONTROLLER_DIRECTORY).iter().for_each(|path| node.disk.remove(path));
+    node.disk.list(controller_directory(Path::new(STORE))).iter().for_each(|path| node.disk.remove(path));
     node.set = node.set.at_other_site();
 }
 
@@ -51,12 +56,6 @@ pub(super) fn read_take_overs(cluster: &Cluster) -> Attempt<Vec<Vec<u8>>> {
         }
     }
     Ok(take_overs)
-}
-
-/// The real commands find the sizes of the files on the disk. Where they find none, their default index would fill
-/// 400 MB of this one.
-fn configs_of(node: &Node) -> Vec<BrokerConfig> {
-    node.groups().into_iter().map(|group| node.broker_config(group)).collect()
 }
 
 fn clocks() -> Clocks {

@@ -13,18 +13,23 @@ use crate::event::BrokerEvent;
 pub struct DrainedNode {
     /// Empty unless in controller mode.
     controllers: Vec<String>,
-    replicas: Vec<DrainedReplica>,
+    /// One for each replica group.
+    pub replicas: Vec<DrainedReplica>,
     /// For how long clients that poll for routes may still send to this node.
-    clients_need_ms: u128,
+    pub clients_need_ms: u64,
     min_in_sync_replicas: usize,
 }
 
+/// A broker of a drained node.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct DrainedReplica {
-    broker_name: String,
-    address: String,
-    is_master: bool,
+pub struct DrainedReplica {
+    /// Of its replica group.
+    pub broker_name: String,
+    /// As the controller knows it.
+    pub address: String,
+    /// By its own belief.
+    pub is_master: bool,
 }
 
 /// Begins, renews or ends the drain of every broker in this process.
@@ -44,7 +49,7 @@ pub fn set(core: &Arc<Core>, is_on: bool) -> DrainedNode {
     DrainedNode {
         controllers: if is_controlled { config.replication.controllers.clone() } else { Vec::new() },
         replicas: cores.iter().map(replica).collect(),
-        clients_need_ms: clients_need.unwrap_or_default().as_millis(),
+        clients_need_ms: u64::try_from(clients_need.unwrap_or_default().as_millis()).unwrap_or(u64::MAX),
         min_in_sync_replicas: config.replication.min_in_sync_replicas,
     }
 }
