@@ -28,13 +28,6 @@ pub struct DoubtEnd {
     pub error_ms: Option<i64>,
 }
 
-impl DoubtEnd {
-    /// The latest right time for a time that the doubted clock has given.
-    pub fn corrected(&self, doubted_ms: i64) -> i64 {
-        self.error_ms.map_or(i64::MAX, |error_ms| doubted_ms.saturating_add(error_ms))
-    }
-}
-
 impl Doubt {
     /// The store timestamp before which messages were certainly stored before `time_ms`, as far as this part goes.
     pub(crate) fn stamped_before(&self, time_ms: i64) -> i64 {

@@ -60,7 +60,8 @@ fn timer_queue(
     };
     let deliver_ms = requested_ms(properties, now_ms).map_err(|_no_number| illegal())?;
     // A doubted clock may be ahead, so a delivery time that it has passed waits for the right time too.
-    let may_be_ahead = || writer.doubts.doubted_clock().is_some() && requested_ms(properties, 0).is_ok_and(|ms| ms > 0);
+    let may_be_ahead =
+        || writer.record_times.doubted_clock().is_some() && requested_ms(properties, 0).is_ok_and(|ms| ms > 0);
     if deliver_ms <= now_ms && !may_be_ahead() {
         let is_recall = properties::get(properties, name::TIMER_DEL_UNIQKEY).is_some();
         return if is_recall { Err(illegal()) } else { Ok(None) };

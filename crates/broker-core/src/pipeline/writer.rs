@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::{Cause, Refusal, response_code};
 use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
@@ -28,8 +27,7 @@ use crate::meta::topic::TopicWait;
 use crate::replicas::Replicas;
 use crate::stats::BrokerStats;
 use crate::time::cluster_clock::{ClusterClock, Trust};
-use crate::time::doubts::Doubts;
-use crate::time::store_times::StoreTimes;
+use crate::time::record_times::RecordTimes;
 use crate::waiters::QueueWaiters;
 
 /// Proof of a write, with what its acknowledgement still has to wait for.
@@ -93,8 +91,7 @@ pub struct Writer {
     pub(crate) sequences: Arc<Sequences>,
     pub(crate) latest_ends: LatestEnds,
     pub(crate) inherited_ends: InheritedEnds,
-    pub(crate) store_times: StoreTimes,
-    pub(crate) doubts: Doubts,
+    pub(crate) record_times: RecordTimes,
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
     /// The fence of writes. An append holds the read lock from its check until it has its ticket, so none is in flight
@@ -122,7 +119,7 @@ impl Writer {
         let acks = PendingAcks::new(&meta.config());
         let replicas =
             Arc::new(Replicas::new(&meta.config(), connection_clock.clone(), store.clone(), waiters.clone()));
-        let doubts = Doubts::new(cluster_clock, store.clone(), meta.journal.clone());
+        let record_times = RecordTimes::new(clock.clone(), cluster_clock, store.clone(), meta.journal.clone());
         let sequences = Arc::new(Sequences::new(connection_clock.clone()));
         Self {
             clock,
@@ -138,8 +135,7 @@ impl Writer {
             sequences,
             latest_ends: LatestEnds::default(),
             inherited_ends: InheritedEnds::default(),
-            store_times: StoreTimes::default(),
-            doubts,
+            record_times,
             congested_slots: Mutex::default(),
             writable: RwLock::new(false),
             recording: Mutex::default(),
@@ -162,17 +158,13 @@ impl Writer {
             self.sequences.end_term();
             self.deduplication.set_writer(false);
             self.lite.set_writer(false);
-            self.doubts.resigned();
+            self.record_times.resigned();
         }
     }
 
     /// Stores all messages of a batch, or none. The caller wakes the queue waiters afterwards.
     pub(crate) fn append(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
-        if let Some(clock) = self.doubts.doubted_clock()
-            && self.replicas.is_leading()
-        {
-            self.doubts.note_append(clock);
-        }
+        self.record_times.before_append(|| self.replicas.is_leading());
         // Changes of the tables enter the log before the messages that depend on them. Suppose that a send creates its
         // topic, and its message came first. A slave could confirm the message and be elected before it has the topic's
         // record, and the acknowledged message would be in a topic that the new master does not know.
@@ -217,7 +209,7 @@ impl Writer {
         }
         // A master that waits for its slaves still writes records of its own. By a clock that is ahead, those would
         // pass a wrong time on to all later messages.
-        if self.replicas.are_too_few() && self.doubts.doubted_clock().is_some() {
+        if self.replicas.are_too_few() && self.record_times.doubted_clock().is_some() {
             batch.records.keep_last_time();
         }
         let stored = match self.store.put(&mut batch.records) {
@@ -238,7 +230,7 @@ impl Writer {
             self.store_failed.store(false, Ordering::Relaxed);
         }
         if stored.store_timestamp > began_ms {
-            self.observe_store_times();
+            self.record_times.observe();
         }
         self.stats.stored(&batch.records);
         self.count_puts(batch, ticket, began_ms);
@@ -265,27 +257,11 @@ impl Writer {
 
     /// Whether timers and schedules have to wait, because the time is in doubt.
     pub(crate) fn awaits_time(&self) -> bool {
-        match self.doubts.doubted_clock().map(ClusterClock::trust) {
+        match self.record_times.doubted_clock().map(ClusterClock::trust) {
             None => false,
             // A master that is set up to work without slaves has only its own clock to go by.
             Some(Trust::Alone) => self.replicas.are_too_few(),
             Some(_) => true,
-        }
-    }
-
-    /// Notes if the store timestamps are ahead of the clock. A doubted clock may be behind, and would make delays end
-    /// early.
-    pub(crate) fn observe_store_times(&self) {
-        if self.doubts.doubted_clock().is_none() {
-            self.store_times.observe(&self.store, &*self.clock);
-        }
-    }
-
-    /// The latest time at which a record can have been stored, in milliseconds since the epoch.
-    pub(crate) fn stored_ms(&self, record: &MessageRecord<'_>) -> i64 {
-        match self.store.doubt_about(record.physical_offset) {
-            Some(doubt) => doubt.corrected(record.store_timestamp).min(doubt.time_ms),
-            None => self.store_times.of(record),
         }
     }
 

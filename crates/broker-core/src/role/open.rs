@@ -155,7 +155,7 @@ fn assemble(
     );
     let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
-    writer.observe_store_times();
+    writer.record_times.observe();
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
     // The change log may have brought the first parent. The service repeats and reports a failure.
     let _ = writer.lite.activate();

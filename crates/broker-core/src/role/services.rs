@@ -91,7 +91,7 @@ fn by_clock(core: &Core, mut round: impl FnMut(bool) -> Attempt<Duration> + Send
         }
         // Before the review, so that a doubt that ends in between is not left open in this round.
         let awaits_time = writer.awaits_time();
-        writer.doubts.review(|| writer.clock.now_ms())?;
+        writer.record_times.review()?;
         if awaits_time { Ok(RECHECK) } else { round(false) }
     }))
 }

@@ -95,7 +95,10 @@ pub(crate) fn pending_until(writer: &Writer, message: &MessageRecord<'_>) -> Res
 /// `tags_code` is that of its queue entry, which holds the due time by the current levels.
 fn due_ms(writer: &Writer, message: &MessageRecord<'_>, tags_code: i64) -> i64 {
     let delay_ms = writer.meta.delay_offsets.lock().delay_ms(message.queue_id + 1, message.physical_offset);
-    writer.stored_ms(message).saturating_add(delay_ms.unwrap_or(tags_code.saturating_sub(message.store_timestamp)))
+    writer
+        .record_times
+        .stored_ms(message)
+        .saturating_add(delay_ms.unwrap_or(tags_code.saturating_sub(message.store_timestamp)))
 }
 
 /// The service. A level that fails does not hold up the others.
@@ -103,7 +106,7 @@ pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Durati
     // Each level with the uptime of its next turn, so that a busy one does not make the others read their first message all the time.
     let mut levels: Vec<_> = levels(&writer.store).into_iter().map(|level| (level, Duration::ZERO)).collect();
     move |is_last| {
-        writer.observe_store_times();
+        writer.record_times.observe();
         let (now, mut outcome) = (writer.clock.uptime(), Ok(()));
         for (level, turn) in levels.iter_mut().filter(|(_, turn)| !is_last && *turn <= now) {
             outcome = outcome.and(deliver(&writer, *level).map(|pause| *turn = now + pause.min(POLL)));

@@ -11,7 +11,6 @@ use crate::meta::Meta;
 use crate::meta::retention::ignored_attribute;
 use crate::names;
 use crate::pipeline::writer::Writer;
-use crate::time::store_times;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -45,8 +44,8 @@ fn pass_on_to_retries(store: &MessageStore, meta: &Meta, rules: &RetentionRules)
 pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
     let (mut was_ahead, mut passed_on) = (false, None);
     move |_| {
-        let Writer { store, meta, stats, clock, .. } = &*writer;
-        let lead_ms = store_times::notable_lead_ms(store, &**clock).filter(|_| meta.is_master());
+        let Writer { store, meta, stats, record_times, .. } = &*writer;
+        let lead_ms = record_times.notable_lead_ms().filter(|_| meta.is_master());
         if let Some(seconds) = lead_ms.filter(|_| !was_ahead).map(|ms| ms / 1_000) {
             tracing::warn!(
                 event = "clock_went_back",

@@ -10,7 +10,7 @@ use crate::pipeline::writer::Writer;
 
 /// When the transaction began, by the broker's clock. The producer's may be wrong, and counts only once the first copy has expired.
 pub(crate) fn prepared_ms(writer: &Writer, half: &MessageRecord<'_>) -> Result<i64, Refusal> {
-    let (origin, stored_ms, mut buffer) = (origin(half), writer.stored_ms(half), Vec::new());
+    let (origin, stored_ms, mut buffer) = (origin(half), writer.record_times.stored_ms(half), Vec::new());
     if origin == half.queue_offset {
         return Ok(stored_ms);
     }
@@ -18,5 +18,5 @@ pub(crate) fn prepared_ms(writer: &Writer, half: &MessageRecord<'_>) -> Result<i
         Some(entry) if entry.queue_offset == origin => read_record(&writer.store, entry.physical_offset, &mut buffer)?,
         _ => None,
     };
-    Ok(first.map_or(half.born_timestamp.min(stored_ms), |first| writer.stored_ms(&first)))
+    Ok(first.map_or(half.born_timestamp.min(stored_ms), |first| writer.record_times.stored_ms(&first)))
 }

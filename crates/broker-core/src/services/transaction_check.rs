@@ -140,7 +140,9 @@ impl TransactionCheck {
         }
         let age_ms = now_ms - prepared_ms(&self.writer, half)?;
         let immunity_ms = immunity_ms(&config, half);
-        if self.writer.stored_ms(half) >= now_ms || immunity_ms.is_none() && age_ms <= config.transaction_time_out {
+        if self.writer.record_times.stored_ms(half) >= now_ms
+            || immunity_ms.is_none() && age_ms <= config.transaction_time_out
+        {
             return Ok(Verdict::TooYoung);
         }
         let group = properties::get(&half.properties, name::PRODUCER_GROUP).unwrap_or_default();
@@ -240,7 +242,7 @@ impl Ops {
                     ops.ended.insert(offset);
                     last = last.max(offset);
                 }
-                ops.read.push((op.queue_offset, last, writer.stored_ms(&op)));
+                ops.read.push((op.queue_offset, last, writer.record_times.stored_ms(&op)));
                 unread = unread.get(size..).unwrap_or_default();
             }
         }

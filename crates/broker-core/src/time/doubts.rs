@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rocketmq_codec::header::MAX_CLOCK_SKEW_MS;
+use rocketmq_env::Clock;
 use rocketmq_store::{Doubt, DoubtEnd, MessageStore, StoreError};
 
 use super::cluster_clock::ClusterClock;
@@ -13,7 +14,7 @@ use crate::meta::journal::{Journal, Key};
 /// Only doubts in which the time may have been wrong are kept, and a clock rarely is.
 const MAX_DOUBTS: usize = 64;
 
-pub(crate) struct Doubts {
+pub(super) struct Doubts {
     /// `None` for a broker that compares its clock with no other.
     clock: Option<Arc<ClusterClock>>,
     store: Arc<MessageStore>,
@@ -24,18 +25,17 @@ pub(crate) struct Doubts {
 }
 
 impl Doubts {
-    pub(crate) fn new(clock: Option<Arc<ClusterClock>>, store: Arc<MessageStore>, journal: Arc<Journal>) -> Self {
+    pub(super) fn new(clock: Option<Arc<ClusterClock>>, store: Arc<MessageStore>, journal: Arc<Journal>) -> Self {
         Self { clock, store, journal, lowest_offset_ms: Mutex::new(None) }
     }
 
-    /// The clock, while its time is in doubt.
     #[inline]
-    pub(crate) fn doubted_clock(&self) -> Option<&ClusterClock> {
+    pub(super) fn doubted_clock(&self) -> Option<&ClusterClock> {
         self.clock.as_deref().filter(|clock| clock.is_doubtful())
     }
 
     /// Has to precede each append by a doubted clock.
-    pub(crate) fn note_append(&self, clock: &ClusterClock) {
+    pub(super) fn note_append(&self, clock: &ClusterClock) {
         let mut lowest_offset_ms = self.lowest_offset_ms.lock();
         let mut doubts = self.store.doubts();
         if doubts.last().is_some_and(|last| last.end.is_none()) {
@@ -52,22 +52,20 @@ impl Doubts {
         *lowest_offset_ms = Some(clock.offset_ms());
     }
 
-    /// Ends the open doubt if the time is known by now, and saves it. Only a master calls this, before it acts by its
-    /// clock.
-    pub(crate) fn review(&self, now_ms: impl Fn() -> i64) -> Result<(), StoreError> {
+    pub(super) fn review(&self, clock: &dyn Clock) -> Result<(), StoreError> {
         let mut lowest_offset_ms = self.lowest_offset_ms.lock();
         let mut doubts = self.store.doubts();
         let Some(open) = doubts.pop_if(|last| last.end.is_none()) else { return Ok(()) };
         if self.doubted_clock().is_none() {
             let error_ms = match (&self.clock, lowest_offset_ms.take()) {
-                (Some(clock), Some(lowest)) => Some(clock.offset_ms() - lowest),
+                (Some(compared), Some(lowest)) => Some(compared.offset_ms() - lowest),
                 _ => None,
             };
             let was_right = error_ms.is_some_and(|error_ms| error_ms <= MAX_CLOCK_SKEW_MS);
             if !was_right {
                 // The position is read first, so that all before it was stored by that time.
                 let position = self.store.max_physical_offset();
-                doubts.push(Doubt { end: Some(DoubtEnd { position, time_ms: now_ms(), error_ms }), ..open });
+                doubts.push(Doubt { end: Some(DoubtEnd { position, time_ms: clock.now_ms(), error_ms }), ..open });
             }
             self.store.set_doubts(doubts);
             self.journal.note(|| Key::Doubts);
@@ -77,19 +75,23 @@ impl Doubts {
         self.store.save_cutoffs()
     }
 
-    /// The latest right time for one that this broker or an earlier master has given a pop. It is `i64::MAX` while
-    /// that time is still in doubt.
-    pub(crate) fn corrected(&self, given_ms: i64) -> i64 {
-        let doubts = self.store.doubts();
-        let Some(doubt) = doubts.iter().rfind(|doubt| doubt.from_ms <= given_ms) else { return given_ms };
-        match doubt.end {
-            Some(end) => end.corrected(given_ms).min(end.time_ms).max(given_ms),
-            None => i64::MAX,
-        }
+    /// The end of the doubt in which the record at a position was stored, if there was one and it has ended.
+    pub(super) fn about_position(&self, position: i64) -> Option<DoubtEnd> {
+        let last_before = self.store.doubts().into_iter().rfind(|doubt| doubt.position <= position)?;
+        last_before.end.filter(|end| position < end.position)
     }
 
-    /// Another master may continue the open doubt by its own clock.
-    pub(crate) fn resigned(&self) {
+    /// The last doubt in which a clock may have shown a time.
+    pub(super) fn about_time(&self, given_ms: i64) -> Option<Doubt> {
+        self.store.doubts().into_iter().rfind(|doubt| doubt.from_ms <= given_ms)
+    }
+
+    pub(super) fn resigned(&self) {
         *self.lowest_offset_ms.lock() = None;
     }
+}
+
+/// The latest right time for a time that the doubted clock has given.
+pub(super) fn corrected(doubt: DoubtEnd, given_ms: i64) -> i64 {
+    doubt.error_ms.map_or(i64::MAX, |error_ms| given_ms.saturating_add(error_ms))
 }

@@ -1,5 +1,5 @@
-//! When records were really stored. Store timestamps never decrease, so after the wall clock is set back they lie in the future, and a
-//! delay counted from them would be too long by the size of the step.
+//! Store timestamps never decrease, so after the wall clock is set back they lie in the future, and a delay counted from
+//! them would be too long by the size of the step. This notes what the clock showed meanwhile.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,16 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::Clock;
 use rocketmq_store::MessageStore;
 
-use crate::limits::NOTABLE_STEP_MS;
-
 /// Observations within this many milliseconds are merged, which bounds their number.
 const RESOLUTION_MS: i64 = 250;
 
-/// How far the store timestamps are ahead of the clock, if that is notable.
-pub(crate) fn notable_lead_ms(store: &MessageStore, clock: &dyn Clock) -> Option<i64> {
-    Some(store.last_store_timestamp().saturating_sub(clock.now_ms())).filter(|lead_ms| *lead_ms > NOTABLE_STEP_MS)
-}
-
 /// Log position to a wall time at which everything before it was already stored. Empty unless the clock was set back.
 #[derive(Debug, Default)]
-pub(crate) struct StoreTimes(Mutex<BTreeMap<i64, i64>>);
+pub(super) struct StoreTimes(Mutex<BTreeMap<i64, i64>>);
 
 impl StoreTimes {
     /// Records the end of the log if its timestamps are ahead of the clock.
-    pub(crate) fn observe(&self, store: &MessageStore, clock: &dyn Clock) {
+    pub(super) fn observe(&self, store: &MessageStore, clock: &dyn Clock) {
         let (end, stamped_ms) = (store.max_physical_offset(), store.last_store_timestamp());
         let now_ms = clock.now_ms();
         if stamped_ms <= now_ms {
@@ -46,17 +39,12 @@ impl StoreTimes {
     }
 
     /// A position before which everything was stored before a time, although the store timestamps are later; 0 without one.
-    pub(crate) fn position_at(&self, store: &MessageStore, clock: &dyn Clock, before_ms: i64) -> i64 {
-        // A time that is far ahead suggests that this clock is behind, and then its observations are too early.
-        if notable_lead_ms(store, clock).is_none() || before_ms > clock.now_ms().saturating_add(NOTABLE_STEP_MS) {
-            return 0;
-        }
-        self.observe(store, clock);
+    pub(super) fn position_at(&self, before_ms: i64) -> i64 {
         self.0.lock().iter().rfind(|(_, time)| **time < before_ms).map_or(0, |(position, _)| *position)
     }
 
     /// The latest wall time at which the record can have been stored, in milliseconds.
-    pub(crate) fn of(&self, record: &MessageRecord<'_>) -> i64 {
+    pub(super) fn of(&self, record: &MessageRecord<'_>) -> i64 {
         let observed = self.0.lock().range(record.physical_offset + 1..).next().map(|(_, time)| *time);
         observed.map_or(record.store_timestamp, |time| time.min(record.store_timestamp))
     }

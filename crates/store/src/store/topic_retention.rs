@@ -144,13 +144,6 @@ impl MessageStore {
         self.history.cutoffs.set_doubts(doubts);
     }
 
-    /// The end of the doubt in which the record at this position was stored, if there was one and it has ended.
-    pub fn doubt_about(&self, position: i64) -> Option<crate::DoubtEnd> {
-        let doubts = self.history.cutoffs.doubts.read();
-        let last_before = doubts.iter().rfind(|doubt| doubt.position <= position)?;
-        last_before.end.filter(|end| position < end.position)
-    }
-
     /// The first store timestamp that a retention of `time` keeps at `now_ms`.
     pub fn kept_from_ms(&self, now_ms: i64, time: Duration) -> i64 {
         self.history.kept_from_ms(now_ms, time)

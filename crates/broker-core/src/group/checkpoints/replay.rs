@@ -117,8 +117,7 @@ fn apply(
             if let Some(next) = record.next_offset.filter(|_| moves_offset) {
                 writer.meta.offsets.replay_pop(&source.group, &source.topic, source.queue_id, next);
             }
-            // The wall clock may have been set back since the pop.
-            let elapsed_ms = writer.clock.now_ms().saturating_sub(writer.doubts.corrected(record.pop_time)).max(0);
+            let elapsed_ms = writer.record_times.elapsed_ms(record.pop_time);
             let due_ms = uptime_ms(writer).saturating_add(record.invisible_time.saturating_sub(elapsed_ms));
             let mut checkpoint = PopCheckpoint::starting_at(
                 in_flight.source(&source),

@@ -57,9 +57,8 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
     let Core { store, meta, .. } = core;
     meta.topics.find(topic)?;
     let position = match before_ms {
-        Some(before_ms) => {
-            check_purge(core, topic).and_then(|()| position_at(core, topic, before_ms).map_err(store_error))?
-        }
+        Some(before_ms) => check_purge(core, topic)
+            .and_then(|()| core.writer.record_times.position_at(topic, before_ms).map_err(store_error))?,
         None => i64::MAX,
     };
     let of_log = meta.config().store.retention.file_reserved_time;
@@ -94,7 +93,9 @@ pub fn preview_purge(core: &Core, topic: &str, before_ms: i64) -> Result<TopicSt
 
 /// The positions of the delayed messages and retries of a topic that were stored before a time, and that no purge has dropped yet.
 fn waiting_before(core: &Core, topic: &str, before_ms: i64) -> Result<Range<i64>, StoreError> {
-    let end_of = |end: i64, place: String| Ok::<_, StoreError>(end.max(position_at(core, &place, before_ms)?));
+    let end_of = |end: i64, place: String| {
+        Ok::<_, StoreError>(end.max(core.writer.record_times.position_at(&place, before_ms)?))
+    };
     // The message that a POP retry repeats may be purged already, so that only the log knows where it was.
     let in_log = log_position_at(&core.store, before_ms)?;
     let mut places = waiting_copies::places(core, topic).chain([topic.to_owned()]);
@@ -114,11 +115,6 @@ fn log_position_at(store: &MessageStore, before_ms: i64) -> Result<i64, StoreErr
         is_before
     })?;
     Ok(end)
-}
-
-/// The position before which the messages of a topic were stored before a time, also after the clock was ahead.
-fn position_at(Core { store, clock, writer, .. }: &Core, topic: &str, before_ms: i64) -> Result<i64, StoreError> {
-    Ok(store.position_at(topic, before_ms)?.max(writer.store_times.position_at(store, &**clock, before_ms)))
 }
 
 fn check_purge(core: &Core, topic: &str) -> Result<(), Refusal> {
@@ -179,7 +175,7 @@ fn purge_up_to(
             waiting.end = waiting.end.min(log_end);
             cut_off(copies_of(&topic), waiting.end)?;
         }
-        let position = position_at(core, &topic, before_ms)?.min(log_end);
+        let position = core.writer.record_times.position_at(&topic, before_ms)?.min(log_end);
         *dropped.lock() = store.topic_usage(&topic, position)?.into();
         let (holders, received) = (Holders::before(core, &topic, position)?, received(core, &topic));
         cut_off(topic.clone(), position)?;

@@ -96,7 +96,7 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
 /// Whether a timer may wait beyond the time in its handle, because a clock that was behind has counted its delay. A
 /// recall then searches the key index.
 pub fn may_be_postponed(core: &Core) -> bool {
-    !core.store.doubts().is_empty()
+    core.writer.record_times.has_doubts()
 }
 
 /// The latest delivery time among the copies of a timer. One that was postponed has its right time there.

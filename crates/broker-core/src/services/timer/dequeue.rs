@@ -167,13 +167,6 @@ fn due_ms(message: &MessageRecord<'_>) -> i64 {
     requested_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
 }
 
-/// When a message that was stored in doubt is due, allowing for the clock's error; `None` for all others.
-fn due_after_doubt(writer: &Writer, message: &MessageRecord<'_>) -> Option<i64> {
-    let doubt = writer.store.doubt_about(message.physical_offset)?;
-    let latest_ms = requested_ms(&message.properties, doubt.time_ms).ok()?;
-    Some(latest_ms.min(doubt.corrected(slot_end_ms(message))))
-}
-
 /// Turns a delay that a doubted clock has counted into the right delivery time, in `text`, the properties of the
 /// message's next copy. Returns whether that time is after `leaves_ms`, at which the message leaves its last slot, and
 /// gives it a new slot then. Until that moment it keeps its slot, because a recall looks for it there.
@@ -183,7 +176,8 @@ fn postpone_after_doubt(
     text: &mut String,
     leaves_ms: Option<i64>,
 ) -> bool {
-    if let Some(due_ms) = due_after_doubt(writer, message) {
+    let due_from = |start_ms| requested_ms(&message.properties, start_ms).ok();
+    if let Some(due_ms) = writer.record_times.delay_end_after_doubt(message, slot_end_ms(message), due_from) {
         properties::remove(text, name::TIMER_DELAY_SEC);
         properties::remove(text, name::TIMER_DELAY_MS);
         properties::set(text, name::TIMER_DELIVER_MS, &due_ms.to_string());
