@@ -1,4 +1,4 @@
-/** Two sets of nodes that each have their own users and quotas, as those of an earlier release may. */
+/** Two sets of nodes that each have their own users and quotas, as those with data from before 0.6.0 may. */
 import assert from 'node:assert/strict'
 import type { Admin, BrokerChoice } from '../../../ts/index.js'
 import { succeeds } from '../cli.js'

@@ -83,7 +83,7 @@ impl NodeUsers {
         seal(self.pair_for(requester)?.password.expose(), bytes)
     }
 
-    /// Tries both pairs, because a master of an earlier release seals for its own.
+    /// Tries both pairs, because the keeper seals for the pair of the node that has relayed the request.
     pub(crate) fn unseal(&self, sealed: &[u8]) -> Result<String, SecurityError> {
         self.pairs.iter().find_map(|node| unseal(node.password.expose(), sealed)).ok_or_else(no_shared_pair)
     }
