@@ -1,36 +1,24 @@
 /** The requests with which a backup reads one master. */
 import { randomUUID } from 'node:crypto'
-import type { AdminRequests, BrokerAt } from '../admin/requests/requests.js'
-import type { Protection, SecuritySettings } from '../data-directory/security.js'
+import type { AdminRequests, AnyOperation, BrokerAt } from '../admin/requests/requests.js'
 import { NotSupportedError } from '../errors.js'
-import { RequestCode } from '../remoting/request-code.js'
+import type {
+  ArchivePage,
+  ArchiveRequest,
+  BackupSummary,
+  LogRequest,
+  ObjectDescription,
+  ObjectName
+} from '../remoting/bodies.js'
+import { Operation } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
+import { parseBody } from '../route/fast-json.js'
 
-/** The first line of a state (`backup/source.rs`). */
-export interface Summary {
-  readonly brokerName: string
-  /** The id of its log. A broker of an earlier release tells neither this nor the next two. */
-  readonly store?: string
-  readonly messages?: number
-  /** The time of the state that it was last backed up with, or restored from. */
-  readonly lastBackupMs?: number | null
-  readonly groups: readonly string[]
-  readonly settings: Readonly<Record<string, string>>
-  readonly hasUsers: boolean
-  /** What it runs with. Absent from a broker of an earlier release. */
-  readonly security?: SecuritySettings
-  /** What its directory demands, even while it is served unsecured on purpose. Absent as `security` is. */
-  readonly inherits?: SecuritySettings
-  /** What 0.6.0 has in place of those two. */
-  readonly protection?: Protection
-  readonly requires?: Protection
-  /** By its clock. */
-  readonly timeMs: number
-  readonly term: string
-  readonly logFileBytes: number
-  readonly logStart: number
-  readonly logEnd: number
-}
+/** What the states of earlier releases lack. */
+type AddedLater = 'store' | 'messages' | 'lastBackupMs' | 'security' | 'inherits' | 'protection' | 'requires'
+
+/** The first line of a state. */
+export type Summary = Omit<BackupSummary, AddedLater> & Partial<Pick<BackupSummary, AddedLater>>
 
 /** Whole records. Of the blank that ends a log file, a page has only the head. */
 export interface LogPage {
@@ -45,7 +33,7 @@ export interface LogPage {
 
 /** An object of the archive. */
 export interface ArchivedObject {
-  readonly name: { readonly topic: string; readonly logFile: number }
+  readonly name: ObjectName
   /** One line of JSON. */
   readonly description: Buffer
   readonly bytes: number
@@ -67,7 +55,7 @@ export class Source {
 
   /** @throws NotSupportedError for Apache's broker and earlier releases */
   static async open(requests: AdminRequests, broker: BrokerAt): Promise<Source> {
-    const state = await readPaged(requests, broker, 'state').catch((error: unknown) => {
+    const state = await readPaged(requests, broker, Operation.BackUpState).catch((error: unknown) => {
       if (!(error instanceof NotSupportedError)) throw error
       const message = `broker ${broker.brokerName} is Apache's or an earlier release, and cannot give a backup; stop it and copy its directory`
       throw new NotSupportedError(message, { cause: error })
@@ -77,12 +65,12 @@ export class Source {
 
   /** `users.json`, or the keys that `--secure` has generated, encrypted with the caller's password. */
   secrets(part: 'users' | 'keys'): Promise<Buffer> {
-    return readPaged(this.requests, this.broker, part)
+    return readPaged(this.requests, this.broker, part === 'users' ? Operation.BackUpUsers : Operation.BackUpKeys)
   }
 
   /** The page from the record at `from` on, which ends by `to`. It is empty while damage there waits for its repair. */
   async log(from: number, to: number): Promise<LogPage> {
-    const page = await this.#read('log', { term: this.summary.term, from, to })
+    const page = await this.#read(Operation.BackUpLog, { term: this.summary.term, from, to })
     const [last = 0, next = 0, start = 0, end = 0] = [0, 8, 16, 24].map(at => Number(page.readBigInt64BE(at)))
     return { last, next, lost: end > 0 ? { start, end } : undefined, records: page.subarray(32) }
   }
@@ -91,12 +79,12 @@ export class Source {
   async objects(): Promise<ArchivedObject[]> {
     const objects: ArchivedObject[] = []
     for (let from = 0; ; from = objects.at(-1)!.name.logFile + 1) {
-      const page = await this.#read('archive', { list: [from, this.summary.logStart] })
-      const { objects: names } = JSON.parse(page.toString()) as { objects: ArchivedObject['name'][] }
+      const page = await this.#read(Operation.BackUpArchive, { list: [from, this.summary.logStart] })
+      const { objects: names } = parseBody<ArchivePage>(page, 'the list of the archive')
       if (names.length === 0) return objects
       for (const name of names) {
-        const description = await this.#read('archive', { describe: name })
-        const described = JSON.parse(description.toString()) as { bytes: number; crc: number } | null
+        const description = await this.#read(Operation.BackUpArchive, { describe: name })
+        const described = parseBody<ObjectDescription | null>(description, 'an object of the archive')
         if (described === null) throw new OutdatedState('retention has changed the archive')
         objects.push({ name, description, bytes: described.bytes, crc: described.crc })
       }
@@ -106,7 +94,7 @@ export class Source {
   /** The bytes of an object, page by page. */
   async *content({ name, bytes }: ArchivedObject): AsyncGenerator<Buffer, void, void> {
     for (let position = 0; position < bytes;) {
-      const page = await this.#read('archive', { read: [name, position] })
+      const page = await this.#read(Operation.BackUpArchive, { read: [name, position] })
       if (page.length === 0) throw new OutdatedState('retention has changed the archive')
       position += page.length
       yield page
@@ -115,22 +103,21 @@ export class Source {
 
   /** Tells the broker that its backup is complete, for the console and the metrics. */
   async complete(): Promise<void> {
-    await this.#read('complete', this.summary.timeMs)
+    await this.#read(Operation.CompleteBackup, this.summary.timeMs)
   }
 
-  async #read(part: string, body: object | number): Promise<Buffer> {
-    return (await this.requests.invoke(this.broker.address, RequestCode.READ_BACKUP, { fields: { part }, body }, {}))
-      .body
+  async #read(operation: AnyOperation, body: LogRequest | ArchiveRequest | number): Promise<Buffer> {
+    return (await this.requests.perform(this.broker.address, operation, { body }, {})).body
   }
 }
 
-async function readPaged(requests: AdminRequests, { address }: BrokerAt, part: string): Promise<Buffer> {
+async function readPaged(requests: AdminRequests, { address }: BrokerAt, operation: AnyOperation): Promise<Buffer> {
   const [pages, snapshot] = [new Array<Buffer>(), randomUUID()]
   for (
     let from = 0, page: RemotingCommand | undefined;
     page === undefined || from < Number(page.extFields['length']);
   ) {
-    page = await requests.invoke(address, RequestCode.READ_BACKUP, { fields: { part, snapshot, from } }, {})
+    page = await requests.perform(address, operation, { fields: { snapshot, from } }, {})
     pages.push(page.body)
     from += page.body.length
   }

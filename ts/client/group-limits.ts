@@ -10,17 +10,6 @@ export interface GroupLimitState {
   readonly reached?: 'maxInFlight' | 'rateLimit'
 }
 
-/** Reads the JSON of a broker; undefined for a group without limits. */
-export function limitStateOf(reported: unknown): GroupLimitState | undefined {
-  if (typeof reported !== 'object' || reported === null) return undefined
-  const { maxInFlight, rateLimit, reached } = reported as Record<string, unknown>
-  return {
-    ...(typeof maxInFlight === 'number' && { maxInFlight }),
-    ...(typeof rateLimit === 'number' && { rateLimit }),
-    ...((reached === 'maxInFlight' || reached === 'rateLimit') && { reached })
-  }
-}
-
 /** `5 in flight, 20/s`; empty without limits. With `only`, just that limit. */
 export function limitsText(limits: GroupLimitState, only?: GroupLimitState['reached']): string {
   const { maxInFlight, rateLimit } = limits

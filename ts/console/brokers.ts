@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
+import { type RuntimeInfo, brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { orFailed } from './pages.js'
 import type { BrokerRow, BrokerRuntime, Failover } from './types.js'
@@ -35,21 +35,21 @@ export async function showFailover(admin: Admin, options: AdminCallOptions): Pro
 
 /** The names of the fields are those of `broker/processor/AdminBrokerProcessor.java#prepareRuntimeInfo`. */
 async function runtimeOf(admin: Admin, address: string, options: AdminCallOptions): Promise<BrokerRuntime> {
-  const facts = await admin.brokers.runtime(address, options)
+  const facts: RuntimeInfo = await admin.brokers.runtime(address, options)
   const obstacle = sendObstacle(facts)
-  const number = (name: string): number => Number(facts[name] ?? 0) || 0
+  const number = (name: keyof RuntimeInfo): number => Number(facts[name] ?? 0) || 0
   return {
-    version: facts['packageVersion'] ?? facts['brokerVersionDesc'] ?? '',
+    version: facts.packageVersion ?? facts.brokerVersionDesc ?? '',
     bootTimestamp: number('bootTimestamp'),
-    putTps: rate(facts['putTps']),
-    getTps: rate(facts['getTransferredTps'] ?? facts['getTransferedTps']),
+    putTps: rate(facts.putTps),
+    getTps: rate(facts.getTransferredTps ?? facts.getTransferedTps),
     putToday: number('msgPutTotalTodayNow') - number('msgPutTotalTodayMorning'),
     problems: [...(obstacle === undefined ? [] : [obstacle.text]), ...Object.values(brokerProblems(facts))],
-    acceptsSends: facts['sendObstacle'] === '' && 'brokerRole' in facts,
+    acceptsSends: facts.sendObstacle === '' && facts.brokerRole !== undefined,
     diskRatio: Math.max(0, number('commitLogDiskRatio'), number('consumeQueueDiskRatio')) || null,
-    diskCapacity: facts['commitLogDirCapacity'] ?? '',
+    diskCapacity: facts.commitLogDirCapacity ?? '',
     earliestTimestamp: Math.max(0, number('earliestMessageTimeStamp')),
-    backupTimestamp: 'lastBackupTimestamp' in facts ? number('lastBackupTimestamp') : null
+    backupTimestamp: facts.lastBackupTimestamp === undefined ? null : number('lastBackupTimestamp')
   }
 }
 

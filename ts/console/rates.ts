@@ -51,9 +51,9 @@ export class SendRate {
   async next(signal: AbortSignal): Promise<number | undefined> {
     const masters = (await this.#admin.brokers.list({ signal })).flatMap(each => each.brokerAddrs.get(MASTER_ID) ?? [])
     const read = async (address: string): Promise<[string, number]> => {
-      const runtime = await this.#admin.brokers.runtime(address, { signal })
+      const runtime = await this.#admin.requests.runtimeOf(address, { signal })
       // Apache's broker does not tell the retries apart.
-      return [address, Number(runtime['msgPutTotalTodayNow'] ?? 0) - Number(runtime['failurePutTotal'] ?? 0)]
+      return [address, Number(runtime.msgPutTotalTodayNow ?? 0) - Number(runtime.failurePutTotal ?? 0)]
     }
     const now = { totals: new Map(await Promise.all(masters.map(read))), atMs: performance.now() }
     const last = this.#last

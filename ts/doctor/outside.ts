@@ -1,10 +1,11 @@
+import type { RuntimeInfo } from '../admin/servers/runtime-info.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
 /** A broker that has reported its runtime information. */
 interface Responding {
   readonly address: string
-  readonly runtime: Readonly<Record<string, string>>
+  readonly runtime: RuntimeInfo
 }
 
 /**
@@ -13,8 +14,8 @@ interface Responding {
  */
 export function outsideAddresses(brokers: readonly Responding[]): Finding[] {
   const having = (outside: string | undefined): string[] =>
-    brokers.filter(({ runtime }) => runtime['outsideAddress'] === outside).map(({ address }) => address)
-  const all = [...new Set(brokers.flatMap(({ runtime }) => runtime['outsideAddress'] ?? []))]
+    brokers.filter(({ runtime }) => runtime.outsideAddress === outside).map(({ address }) => address)
+  const all = [...new Set(brokers.flatMap(({ runtime }) => runtime.outsideAddress ?? []))]
   if (all.length === 0) return []
   const findings = all
     .filter(outside => having(outside).length > 1)

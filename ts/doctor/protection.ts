@@ -1,9 +1,10 @@
 /** Compares what the nodes of a cluster demand of their clients. */
+import type { RuntimeInfo } from '../admin/servers/runtime-info.js'
 import { type Finding, fault, warning } from './finding.js'
 
 interface Responding {
   readonly address: string
-  readonly runtime: Readonly<Record<string, string>>
+  readonly runtime: RuntimeInfo
 }
 
 /** By their names in a broker's statistics. */
@@ -15,7 +16,7 @@ export function unequalProtection(brokers: readonly Responding[]): Finding[] {
     const { keptOut, ownChecks, stateKeeper } = runtime
     if (keptOut !== undefined) return [fault(`${address} checks less than its cluster`, keptOut)]
     if (ownChecks === undefined) return []
-    const ofCluster = brokers.filter(other => other.runtime['stateKeeper'] === stateKeeper).flatMap(checksOf)
+    const ofCluster = brokers.filter(other => other.runtime.stateKeeper === stateKeeper).flatMap(checksOf)
     const own = checksOf({ address, runtime })
     const lacking = [...new Set(ofCluster)].filter(check => !own.includes(check))
     if (lacking.length === 0) return []
@@ -30,5 +31,5 @@ export function unequalProtection(brokers: readonly Responding[]): Finding[] {
 }
 
 function checksOf({ runtime }: Responding): string[] {
-  return runtime['ownChecks']?.split(',').filter(check => check !== '') ?? []
+  return runtime.ownChecks?.split(',').filter(check => check !== '') ?? []
 }

@@ -83,7 +83,7 @@ async function examineGroups(
 function examineStandbys(admin: Admin, { brokerName, replicas }: ReplicaGroup): Promise<Finding>[] {
   const standbys = replicas.filter(({ alive, inSync, standby }) => alive && standby && !inSync)
   return standbys.map(async ({ address }) => {
-    const seconds = Number((await admin.brokers.runtime(address).catch(() => undefined))?.['replicationLagSeconds'])
+    const seconds = Number((await admin.requests.runtimeOf(address, {}).catch(() => undefined))?.replicationLagSeconds)
     const what = `standby ${address} of broker ${brokerName}`
     if (Number.isNaN(seconds))
       return warning(`${what} does not report its lag`, 'check that it can be reached from here')

@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
+import { type RuntimeInfo, brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
 import { ProxyAddressError } from '../admin/servers/name-servers.js'
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import { ResponseCode } from '../remoting/request-code.js'
@@ -23,7 +23,7 @@ const CHECK_TLS = 'if it uses TLS, check the --tls options'
 interface Examined {
   readonly brokerName: string
   readonly address: string
-  readonly runtime: Readonly<Record<string, string>> | Error
+  readonly runtime: RuntimeInfo | Error
   readonly config: Readonly<Record<string, string>> | Error
   /** The local times between which it responded. */
   readonly period: readonly [fromMs: number, toMs: number]
@@ -190,11 +190,11 @@ function judge({ brokerName, address, runtime, config, period }: Examined, usesT
           )
         ]),
     ...(repaired === undefined ? [] : [warning(`${who} ${repaired}`, 'check its disk and memory')]),
-    ...(runtime['diskProblem'] === undefined
+    ...(runtime.diskProblem === undefined
       ? []
       : [
           warning(
-            `${who} ${runtime['diskProblem']}`,
+            `${who} ${runtime.diskProblem}`,
             'check its disk; until then it is the master only if no other replica can be'
           )
         ]),
@@ -205,17 +205,11 @@ function judge({ brokerName, address, runtime, config, period }: Examined, usesT
   ]
 }
 
-function sendsOf(
-  who: string,
-  runtime: Readonly<Record<string, string>>,
-  config: Readonly<Record<string, string>>
-): Finding[] {
+function sendsOf(who: string, runtime: RuntimeInfo, config: Readonly<Record<string, string>>): Finding[] {
   const obstacle = sendObstacle(runtime)
   if (obstacle === undefined) {
     const isWritable = (Number(config['brokerPermission'] ?? PermName.WRITE) & PermName.WRITE) !== 0
-    return runtime['brokerId'] === '0' && runtime['sendObstacle'] === '' && isWritable
-      ? [ok(`${who} accepts sends`)]
-      : []
+    return runtime.brokerId === '0' && runtime.sendObstacle === '' && isWritable ? [ok(`${who} accepts sends`)] : []
   }
   const advice = obstacle.isDisk
     ? 'free space or repair the disk; after a failed flush, restart the broker'
@@ -226,7 +220,7 @@ function sendsOf(
 /** Our replicas compare their clocks. Otherwise a broker does not report its time, only its start time and uptime. */
 function clockOf(
   who: string,
-  { bootTimestamp, runtime, clockErrorSeconds, clocksDisagree }: Readonly<Record<string, string>>,
+  { bootTimestamp, runtime, clockErrorSeconds, clocksDisagree }: RuntimeInfo,
   [fromMs, toMs]: Examined['period']
 ): Finding[] {
   if (clocksDisagree === 'true') {
@@ -257,12 +251,8 @@ function clockOf(
 }
 
 /** The thresholds of `store/DefaultMessageStore.java`: delete expired files at any hour, delete unexpired ones too, refuse writes. */
-function diskOf(
-  who: string,
-  runtime: Readonly<Record<string, string>>,
-  config: Readonly<Record<string, string>>
-): Finding[] {
-  const used = Math.max(Number(runtime['commitLogDiskRatio'] ?? 0), Number(runtime['consumeQueueDiskRatio'] ?? 0)) * 100
+function diskOf(who: string, runtime: RuntimeInfo, config: Readonly<Record<string, string>>): Finding[] {
+  const used = Math.max(Number(runtime.commitLogDiskRatio ?? 0), Number(runtime.consumeQueueDiskRatio ?? 0)) * 100
   const limit = (name: string, usual: number): number => Number(config[name] ?? usual)
   const [full, forced, early] = [
     limit('diskSpaceWarningLevelRatio', 90),
@@ -302,20 +292,19 @@ function permissionOf(
 function exposureOf(
   who: string,
   address: string,
-  runtime: Readonly<Record<string, string>>,
+  runtime: RuntimeInfo,
   config: Readonly<Record<string, string>>
 ): Finding[] {
   const {
-    bindAddress = address,
-    authenticationEnabled,
-    aclEnable,
-    tlsMode,
+    bindAddress = config['bindAddress'] ?? address,
+    tlsMode = config['tlsMode'],
     brokerVersionDesc = ''
-  } = { ...config, ...runtime }
+  } = runtime
+  const { authenticationEnabled = config['authenticationEnabled'] } = runtime
   if (isLoopback(bindAddress)) return []
   const reachable = `${who} is reachable from the network (it listens on ${bindAddress})`
   // Later versions still list `aclEnable` if it is in their file, but ignore it.
-  const hasAcl1 = aclEnable === 'true' && brokerVersionDesc < 'V5_3_3'
+  const hasAcl1 = config['aclEnable'] === 'true' && brokerVersionDesc < 'V5_3_3'
   if (authenticationEnabled === 'true' || hasAcl1) {
     if (tlsMode === undefined || tlsMode === 'enforcing') return []
     return [

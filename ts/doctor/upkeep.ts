@@ -1,10 +1,8 @@
 /** What works today, and fails later unless somebody acts. */
-import { isNativeBroker } from '../admin/servers/runtime-info.js'
+import { type RuntimeInfo, isNativeBroker } from '../admin/servers/runtime-info.js'
 import { localTime, span } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
-
-type Runtime = Readonly<Record<string, string>>
 
 /** Let's Encrypt renews 30 days ahead, so a certificate with less than this has missed its renewal. */
 const RENEWAL_MS = 21 * 86_400_000
@@ -25,12 +23,12 @@ const SHARED_SETTINGS = [
   'transactionCheckMax'
 ]
 
-export function versionOf(runtime: Runtime): string {
-  if (!isNativeBroker(runtime)) return runtime['brokerVersionDesc'] ?? 'unknown'
-  return `${runtime['packageVersion'] ?? 'unknown'} of rocketmq-native`
+export function versionOf(runtime: RuntimeInfo): string {
+  if (!isNativeBroker(runtime)) return runtime.brokerVersionDesc ?? 'unknown'
+  return `${runtime.packageVersion ?? 'unknown'} of rocketmq-native`
 }
 
-export function certificateOf(who: string, { certificateExpiryTimestamp, certificateFile }: Runtime): Finding[] {
+export function certificateOf(who: string, { certificateExpiryTimestamp, certificateFile }: RuntimeInfo): Finding[] {
   const expiresMs = Number(certificateExpiryTimestamp ?? Infinity)
   const leftMs = expiresMs - Date.now()
   if (leftMs >= RENEWAL_MS) return []
@@ -41,7 +39,7 @@ export function certificateOf(who: string, { certificateExpiryTimestamp, certifi
 }
 
 /** A backup that has stopped running is easily overlooked. The broker decides when one is overdue. */
-export function backupOf(who: string, { lastBackupTimestamp, backupOverdueMillis }: Runtime): Finding[] {
+export function backupOf(who: string, { lastBackupTimestamp, backupOverdueMillis }: RuntimeInfo): Finding[] {
   const beganMs = Number(lastBackupTimestamp ?? 0)
   const overdueMs = Number(backupOverdueMillis ?? 0)
   const last = beganMs > 0 ? `was last backed up ${span(Date.now() - beganMs)} ago` : 'has never been backed up'
@@ -56,7 +54,7 @@ export function backupOf(who: string, { lastBackupTimestamp, backupOverdueMillis
 
 /** A node has its own value of a setting that was not set for the cluster, or was set on that node afterwards. */
 export function unequalSettings(
-  replicas: readonly { readonly address: string; readonly config: Runtime }[]
+  replicas: readonly { readonly address: string; readonly config: Readonly<Record<string, string>> }[]
 ): Finding[] {
   // Only these can become the master. A standby may keep messages longer on purpose.
   const electable = replicas.filter(
@@ -75,10 +73,12 @@ export function unequalSettings(
 }
 
 /** An upgrade that was not finished. */
-export function mixedVersions(brokers: readonly { readonly address: string; readonly runtime: Runtime }[]): Finding[] {
+export function mixedVersions(
+  brokers: readonly { readonly address: string; readonly runtime: RuntimeInfo }[]
+): Finding[] {
   const addresses = new Map<string, string[]>()
   for (const { address, runtime } of brokers.filter(each => isNativeBroker(each.runtime))) {
-    const version = runtime['packageVersion'] ?? 'an earlier release'
+    const version = runtime.packageVersion ?? 'an earlier release'
     addresses.set(version, [...(addresses.get(version) ?? []), address])
   }
   if (addresses.size < 2) return []

@@ -2,8 +2,16 @@ import Long from 'long'
 import { ProtocolError, toError } from '../errors.js'
 import { timers } from '../timers.js'
 import { goneAwayTwice } from './go-away.js'
-import { PULL_RESULTS, RequestCode, ResponseCode } from './request-code.js'
+import { RequestCode, ResponseCode } from './request-code.js'
 import type { PullListener, PullRequest, PulledBatch, RemotingCommand, RequestWaiter } from './types.js'
+
+/** The codes of pull responses with offsets; the others are errors (`MQClientAPIImpl.java#processPullResponse`). */
+export const PULL_RESULTS: ReadonlySet<number> = new Set([
+  ResponseCode.SUCCESS,
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+  ResponseCode.PULL_OFFSET_MOVED
+])
 
 const SOON = Promise.resolve()
 

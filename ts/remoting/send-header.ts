@@ -1,10 +1,17 @@
 import type { MessageQueue } from '../message/message-queue.js'
 import { bodyBytes } from '../message/serializer.js'
-import { sendCodeOf } from './request-code.js'
-import type { RemotingRequest, SendFields, SendTemplateFields } from './types.js'
+import { RequestCode } from './request-code.js'
+import type { RemotingRequest, SendFields, SendKind, SendTemplateFields } from './types.js'
 
 /** A released broker delays responses for a quota. From this timeout on that fits, and it need not be told. */
 const AMPLE_TIMEOUT_MS = 3_000
+
+/** The request code of a send. */
+export function sendCodeOf({ batch, reply, deduplicationIds }: SendKind): number {
+  if (deduplicationIds !== undefined) return RequestCode.SEND_MESSAGE_ONCE
+  if (reply) return RequestCode.SEND_REPLY_MESSAGE_V2
+  return batch ? RequestCode.SEND_BATCH_MESSAGE : RequestCode.SEND_MESSAGE_V2
+}
 
 /** What an entry of a batch has no room for. */
 export interface UnusualFields {

@@ -1,7 +1,6 @@
 import type Long from 'long'
 import type { RocketMQError } from '../errors.js'
 import type { SentProperties } from '../message/sent-properties.js'
-import type { SendKind } from './request-code.js'
 import type { RPCHook } from './rpc-hook.js'
 import type { SessionCredentials } from './session-credentials.js'
 import type { TlsSettings } from './tls-settings.js'
@@ -88,6 +87,16 @@ export interface SendTemplateFields {
 
 /** A header registered with `RemotingClient.sendTemplate()`; only meaningful to the client that returned it. */
 export type SendTemplate = number & { readonly __sendTemplate: unique symbol }
+
+/** What decides the request code of a send. */
+export interface SendKind {
+  /** True for SEND_BATCH_MESSAGE (320): the body is a sequence of encoded messages. */
+  readonly batch: boolean
+  /** True for SEND_REPLY_MESSAGE_V2 (325): the broker pushes it to the client that waits for it. */
+  readonly reply: boolean
+  /** The ids that the broker has to check. With any it is SEND_MESSAGE_ONCE, whether it is a batch or not. */
+  readonly deduplicationIds: readonly string[] | undefined
+}
 
 /** The parts of a send request that change from message to message. */
 export interface SendFields extends SendKind {

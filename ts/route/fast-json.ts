@@ -25,6 +25,16 @@ export function parseFastJson(body: Buffer, what: string): unknown {
 }
 
 /**
+ * Reads a body whose type is generated from the Rust source (`remoting/bodies.ts`).
+ *
+ * @throws ProtocolError if it is not JSON
+ */
+export function parseBody<Body>(body: Buffer, what: string): Body {
+  // Only this package's servers send it, from the struct that the type was generated from.
+  return parseFastJson(body, what) as Body
+}
+
+/**
  * A queue used as a map key, as brokers write it. Such maps are long, and this takes a tenth of the time of
  * {@link quoteKeys}. It cannot match inside a string, where quotes are escaped.
  */

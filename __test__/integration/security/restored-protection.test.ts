@@ -140,7 +140,7 @@ describe('the generated keys', () => {
       assert.ok(sealed.length > statSync(tlsFixture('server.key')).size && !sealed.includes('PRIVATE KEY'))
     }
     await using open = await start({ dataDir: at.data })
-    await assert.rejects(readKeys(open.nameServerAddress, {}), /no such part/)
+    await assert.rejects(readKeys(open.nameServerAddress, {}), /only a super user may copy the users and keys/)
   })
 })
 

@@ -31,8 +31,8 @@ function movingAt(code: number, refusal: FakeAnswer = NOT_MASTER): FakeRemoting 
   remoting.answers.set(RequestCode.GET_LITE_GROUP_INFO, () => ({ code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED }))
   for (const each of [RequestCode.GET_MIN_OFFSET, RequestCode.GET_MAX_OFFSET])
     remoting.answers.set(each, () => ({ extFields: { offset: '0' } }))
-  for (const each of [RequestCode.GET_TOPIC_STORAGE, RequestCode.GET_SCHEDULE])
-    remoting.answers.set(each, () => json({}))
+  remoting.answers.set(RequestCode.GET_TOPIC_STORAGE, () => json({}))
+  remoting.answers.set(RequestCode.GET_SCHEDULE, () => json({ schedules: [] }))
   remoting.answers.set(code, ({ address }) => {
     register(remoting, NEXT)
     return address === FORMER ? refusal : json({})

@@ -20,6 +20,7 @@ mod tasks;
 pub use broker::{Broker, ShutdownSummary};
 pub use cluster::own_drain::DrainReport;
 pub use cluster::site::{rejoin, take_over, unreplicated_from};
+pub use front::bodies;
 pub use rocketmq_broker_core::backup::restore::{check_state, restore, restored_settings};
 pub use rocketmq_broker_core::backup::topic::BackedUpTopic;
 pub use rocketmq_broker_core::config::{

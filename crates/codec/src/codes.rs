@@ -5,6 +5,9 @@ macro_rules! named {
     ($($(#[$meta:meta])* pub const $name:ident: i32 = $code:literal;)*) => {
         $($(#[$meta])* pub const $name: i32 = $code;)*
 
+        /// Each name with its code.
+        pub const ALL: &[(&str, i32)] = &[$((stringify!($name), $code),)*];
+
         /// The name of a code; `None` for one that is not here.
         pub fn name(code: i32) -> Option<&'static str> {
             match code {

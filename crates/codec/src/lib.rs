@@ -18,6 +18,7 @@ pub mod header;
 pub mod json;
 pub mod level;
 pub mod message;
+pub mod operation;
 pub mod properties;
 mod refusal;
 mod waits;

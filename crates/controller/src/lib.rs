@@ -49,6 +49,14 @@ use raft::storage::Storage;
 use superseded::Superseded;
 pub use time::Time;
 
+/// The JSON bodies of the requests that Apache's controller does not have.
+pub mod bodies {
+    pub use crate::raft::changing::PeerChange;
+    pub use crate::raft::members::ChangeStatus;
+    pub use crate::raft::recovery::{RecoveryRequest, RecoveryStatus};
+    pub use crate::raft::status::Status;
+}
+
 const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
 
 /// Settings of one controller.

@@ -96,16 +96,19 @@ export class AccessAdmin {
    */
   async hasPassword(username: string, password: string, where: BrokerChoice = {}): Promise<boolean | undefined> {
     const [broker] = await this.#requests.chosen(where, 'shared')
-    const ask = async (code: number, body?: object): Promise<ResponseBody | undefined> => {
-      const response = await this.#requests.invoke(broker!.address, code, { fields: { username }, body }, where)
-      return response.body.length === 0 ? undefined : ResponseBody.parse('the user', response.body)
-    }
-    const checked = ask(RequestCode.CHECK_PASSWORD, { password }).then(body => body?.flag('matches'))
-    return orIfUnsupported(checked, async () => {
-      // Apache's broker returns the password itself.
-      const stored = (await ask(RequestCode.AUTH_GET_USER))?.text('password')
-      return stored === '' ? undefined : stored === password
-    })
+    const { address } = broker!
+    const fields = { username }
+    const checked = this.#requests.call(address, RequestCode.CHECK_PASSWORD, { fields, body: { password } }, where)
+    return orIfUnsupported<boolean | undefined>(
+      checked.then(({ matches }) => matches),
+      async () => {
+        // Apache's broker returns the password itself.
+        const { body } = await this.#requests.invoke(address, RequestCode.AUTH_GET_USER, { fields }, where)
+        if (body.length === 0) return false
+        const stored = ResponseBody.parse('the user', body).text('password')
+        return stored === '' ? undefined : stored === password
+      }
+    )
   }
 
   /** Sets policies of a subject (`User:name`). They replace its existing policies for the same resources. */

@@ -1,9 +1,10 @@
 import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
+import type { ClusterChange } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { BrokerAdmin } from '../servers/brokers.js'
 import { checkSettings } from '../requests/properties.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
 import { type StateChange, changeState, stateChange, surveyState } from './state-changes.js'
 import type { Difference, OutdatedBroker } from './state-copies.js'
@@ -59,7 +60,7 @@ export class ClusterAdmin {
         left.push({ brokerName, address, error: 'it is a standby, and the cluster has no settings of its own yet' })
       else await this.#brokers.updateConfig(address, values as Record<string, string>, options)
     }
-    const body = { settings: { values, broker } }
+    const body: Sent<ClusterChange> = { settings: { values, broker } }
     const toKeeper = (master: BrokerAt, fields: object): Promise<RemotingCommand | void> =>
       orIfUnsupported<RemotingCommand | void>(
         this.#requests.invoke(
@@ -111,7 +112,7 @@ export class ClusterAdmin {
     const name = entry.slice(entry.indexOf(':') + 1)
     const request = entry.startsWith('User:')
       ? { fields: { username: name, set } }
-      : { body: { chooseQuota: { subject: name, set } } }
+      : { body: { chooseQuota: { subject: name, set } } satisfies Sent<ClusterChange> }
     const toMaster = ({ address }: BrokerAt, more: object): Promise<RemotingCommand> => {
       const fields = { ...request.fields, ...more }
       return this.#requests.invoke(address, RequestCode.CHANGE_CLUSTER_STATE, { ...request, fields }, options)

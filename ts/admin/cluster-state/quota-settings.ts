@@ -1,6 +1,7 @@
 import { InvalidArgumentError, ProtocolError, quoted } from '../../errors.js'
 import { suggestion } from '../../options.js'
-import type { ResponseBody } from '../requests/response-body.js'
+import type * as Bodies from '../../remoting/bodies.js'
+import type { Sent } from '../requests/requests.js'
 
 /** Whom a quota is for: one user, every user that has no limit of its own, or a topic. */
 export type QuotaSubject = { readonly user: string } | { readonly defaultUser: true } | { readonly topic: string }
@@ -101,7 +102,7 @@ function decodeNamed(text: string): QuotaUsage['subject'] {
 }
 
 /** The body of a request that makes these changes. @throws InvalidArgumentError */
-export function encodeSettings(subject: QuotaSubject, settings: QuotaSettings): object {
+export function encodeSettings(subject: QuotaSubject, settings: QuotaSettings): Sent<Bodies.QuotaChange> {
   if (typeof settings !== 'object' || settings === null)
     throw new InvalidArgumentError(`the settings of a quota must be an object, not ${quoted(settings)}`)
   const { whenFull, ...given } = settings
@@ -135,28 +136,18 @@ function encodeLimit(name: string, value: number | null, mayBeInfinite: boolean)
 }
 
 /** The body of a request that removes all limits. */
-export function encodeRemoval(): object {
+export function encodeRemoval(): Bodies.QuotaChange {
   return { limits: Object.fromEntries(QUOTA_NAMES.map(name => [name, null])) }
 }
 
-export function decodeLimits(body: ResponseBody): Omit<Quota, 'subject' | 'brokers'> {
-  const limits = body.object('limits')
-  const present = QUOTA_NAMES.filter(name => name in limits.members)
-  const value = (name: QuotaName): number => (limits.number(name) === UNLIMITED ? Infinity : limits.number(name))
+export function decodeLimits({ limits, whenFull }: Bodies.Quota): Omit<Quota, 'subject' | 'brokers'> {
+  const present = QUOTA_NAMES.filter(name => name in limits)
   return {
-    ...Object.fromEntries(present.map(name => [name, value(name)])),
-    ...(present.includes('maxBytes') && { whenFull: body.text('whenFull') as WhenFull })
+    ...Object.fromEntries(present.map(name => [name, limits[name] === UNLIMITED ? Infinity : limits[name]])),
+    ...(present.includes('maxBytes') && { whenFull })
   }
 }
 
-export function decodeUsage(body: ResponseBody, brokerName: string): QuotaUsage {
-  return {
-    subject: decodeNamed(body.text('subject')),
-    quota: body.text('quota') as QuotaName,
-    brokerName,
-    ...body.numbers(['limit', 'used', 'slowed', 'refused', 'dropped']),
-    isSlowing: body.flag('isSlowing'),
-    isRefusing: body.flag('isRefusing'),
-    isDropping: body.flag('isDropping')
-  }
+export function decodeUsage({ subject, quota, ...figures }: Bodies.QuotaUsage, brokerName: string): QuotaUsage {
+  return { subject: decodeNamed(subject), quota, brokerName, ...figures }
 }

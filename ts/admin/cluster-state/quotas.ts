@@ -1,5 +1,6 @@
 import { NotSupportedError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
+import type { QuotaChange, Quotas } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { Quota, QuotaSettings, QuotaSubject, QuotaUsage } from './quota-settings.js'
@@ -11,9 +12,8 @@ import {
   encodeSettings,
   encodeSubject
 } from './quota-settings.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from '../requests/requests.js'
+import type { AdminRequests, BrokerAt, BrokerChoice, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 import { type Replica, type StateChange, changeState } from './state-changes.js'
 
 /**
@@ -69,7 +69,7 @@ export class QuotaAdmin {
   async list(options: BrokerChoice = {}): Promise<Quota[]> {
     const versions = new Map<string, Quota & { readonly brokers: string[] }>()
     for (const { brokerName, body } of await this.#survey(options)) {
-      for (const [subject, entry] of body.entries('quotas')) {
+      for (const [subject, entry] of Object.entries(body.quotas)) {
         const limits = decodeLimits(entry)
         const key = `${subject} ${JSON.stringify(limits)}`
         if (!versions.has(key)) versions.set(key, { subject: decodeSubject(subject), ...limits, brokers: [] })
@@ -82,11 +82,11 @@ export class QuotaAdmin {
   /** The use of each limit on each master. It covers the users that have a quota of their own or have connected, and existing topics. */
   async usage(options: BrokerChoice = {}): Promise<QuotaUsage[]> {
     const found = await this.#survey(options)
-    const all = found.flatMap(({ brokerName, body }) => body.objects('usage').map(it => decodeUsage(it, brokerName)))
+    const all = found.flatMap(({ brokerName, body }) => body.usage.map(it => decodeUsage(it, brokerName)))
     return all.sort((a, b) => compareText(encodeSubject(a.subject), encodeSubject(b.subject)))
   }
 
-  #change(subject: QuotaSubject, body: object, options: BrokerChoice): Promise<StateChange> {
+  #change(subject: QuotaSubject, body: Sent<QuotaChange>, options: BrokerChoice): Promise<StateChange> {
     const encoded = encodeSubject(subject)
     const toMaster = (broker: BrokerAt, fields: object = {}): Promise<RemotingCommand> => {
       const request = { fields: { ...fields, subject: encoded }, body }
@@ -98,22 +98,20 @@ export class QuotaAdmin {
     return changeState(this.#requests, { toMaster, toReplica }, options)
   }
 
-  async #survey(options: BrokerChoice): Promise<{ brokerName: string; body: ResponseBody }[]> {
+  async #survey(options: BrokerChoice): Promise<{ brokerName: string; body: Quotas }[]> {
     const brokers = await this.#requests.chosenForListing(options)
     brokers.sort((a, b) => compareText(a.brokerName, b.brokerName))
     const bodies = await Promise.all(
       brokers.map(broker =>
-        orIfUnsupported<ResponseBody | undefined>(this.#query(broker, options), async () => undefined)
+        orIfUnsupported<Quotas | undefined>(
+          this.#requests.call(broker.address, RequestCode.GET_QUOTAS, {}, options),
+          async () => undefined
+        )
       )
     )
     const found = brokers.flatMap(({ brokerName }, at) => (bodies[at] ? [{ brokerName, body: bodies[at] }] : []))
     if (found.length === 0 && brokers.length > 0) throw noQuotas(brokers[0]!)
     return found
-  }
-
-  async #query({ address }: BrokerAt, options: AdminCallOptions): Promise<ResponseBody> {
-    const { body } = await this.#requests.invoke(address, RequestCode.GET_QUOTAS, {}, options)
-    return ResponseBody.parse('the quotas', body)
   }
 }
 

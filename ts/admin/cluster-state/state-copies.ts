@@ -1,12 +1,11 @@
 /** Asks brokers which master keeps the state of their cluster, and compares their copies with it. */
 import { NotSupportedError, toError } from '../../errors.js'
-import { RequestCode } from '../../remoting/request-code.js'
+import type { ChangeReport, Members, ReplicaStanding } from '../../remoting/bodies.js'
+import { Operation } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
+import { parseBody } from '../../route/fast-json.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 
-/** A server that does not know the field `part` lists the users whose names contain this. */
-const NO_USER = '\t'
 /** For a replica that its controller takes for dead, so that it does not hold up every change. */
 const DEAD_TIMEOUT_MS = 500
 
@@ -75,20 +74,22 @@ export interface Report extends Comparison {
 /** The report in the response to a change. Apache's brokers and those before 0.7.0 give none. */
 export function reportIn(response: RemotingCommand | void): Report | undefined {
   if (response === undefined || response.body.length === 0) return undefined
-  const report = ResponseBody.parse('the report on a change', response.body)
-  const lines = report.objects('replicas')
-  const withStanding = (standing: string): ResponseBody[] => lines.filter(line => line.text('standing') === standing)
-  const unknown = withStanding('unknown').map(line => ({ ...brokerIn(line), error: line.text('error') }))
+  const { groups, replicas } = parseBody<ChangeReport>(response.body, 'the report on a change')
+  const withStanding = (wanted: ReplicaStanding['standing']): BrokerAt[] =>
+    replicas.filter(({ standing }) => standing === wanted).map(brokerIn)
+  const unknown = replicas.flatMap(each =>
+    each.standing === 'unknown' ? [{ ...brokerIn(each), error: each.error }] : []
+  )
   return {
-    brokerNames: report.texts('groups'),
-    outdated: [...withStanding('outdated').map(brokerIn), ...unknown],
-    foreign: withStanding('foreign').map(brokerIn),
-    unreached: withStanding('unreached').map(brokerIn)
+    brokerNames: groups,
+    outdated: [...withStanding('outdated'), ...unknown],
+    foreign: withStanding('foreign'),
+    unreached: withStanding('unreached')
   }
 }
 
-function brokerIn(replica: ResponseBody): BrokerAt {
-  return { brokerName: replica.text('brokerName'), address: replica.text('address') }
+function brokerIn({ brokerName, address }: ReplicaStanding): BrokerAt {
+  return { brokerName, address }
 }
 
 /**
@@ -101,17 +102,14 @@ export async function keeperOf(
   address: string,
   options: AdminCallOptions
 ): Promise<Keeper | undefined> {
-  const fields = { filter: NO_USER, part: 'mastersDigest', withMembers: true }
-  const { extFields, body } = await requests.invoke(address, RequestCode.AUTH_LIST_USER, { fields }, options)
+  const fields = { withMembers: true }
+  const { extFields, body } = await requests.perform(address, Operation.GetStateDigests, { fields }, options)
   const { group: name, epoch, digest, sharedDigest } = extFields
   if (name === undefined) return undefined
   if (sharedDigest === undefined) throw new BelowFloorError(address)
   const digests = { epoch, digest, sharedDigest }
-  const members = ResponseBody.parse('the members of the cluster', body)
-  const replicas = members.objects('replicas').map(each => ({ ...brokerIn(each), isAlive: each.flag('isAlive') }))
-  const differences = members.objects('differences').map(each => ({ entry: each.text('entry'), set: each.text('set') }))
-  const [brokerNames, sets] = [members.texts('groups'), members.textEntries('sets')]
-  return { name, brokerNames, sets, replicas, differences, digests }
+  const { groups, sets, replicas, differences } = parseBody<Members>(body, 'the members of the cluster')
+  return { name, brokerNames: groups, sets, replicas, differences, digests }
 }
 
 /**
@@ -139,8 +137,8 @@ export async function compareWith(
   const ask = async (address: string): Promise<RemotingCommand> => {
     const isBrief = options.awaitsDead !== true && isDead(address)
     const limits = { ...requests.limits(options), ...(isBrief && { timeoutMs: DEAD_TIMEOUT_MS }) }
-    const fields = { filter: NO_USER, part: 'compare', ...keeper.digests }
-    return requests.instance.brokerApi.invoke(address, RequestCode.AUTH_LIST_USER, fields, limits)
+    const { code, fields } = Operation.CompareState
+    return requests.instance.brokerApi.invoke(address, code, { ...fields, ...keeper.digests }, limits)
   }
   const brokers = Array.from(replicas, ([address, brokerName]) => ({ brokerName, address }))
   const results = await Promise.allSettled(brokers.map(({ address }) => ask(address)))

@@ -97,7 +97,7 @@ async function storesUsers(survey: Survey): Promise<boolean> {
 async function nodeUsers(survey: Survey): Promise<Set<string>> {
   const names = new Set<string>()
   for (const { address } of await survey.brokers()) {
-    const { nodeUsers: listed = '[]' } = await survey.admin.brokers.runtime(address, survey.where)
+    const { nodeUsers: listed = '[]' } = await survey.admin.requests.runtimeOf(address, survey.where)
     for (const name of JSON.parse(listed) as string[]) names.add(name)
   }
   return names

@@ -2,7 +2,6 @@ import { BrokerError, NotSupportedError, toError } from '../../errors.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { ControllerStatus } from './failover-state.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 
 interface Report {
   readonly status: ControllerStatus
@@ -104,31 +103,23 @@ async function reportOf(
 }
 
 async function statusOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<Report> {
-  const response = await requests.invoke(address, RequestCode.CONTROLLER_GET_STATUS, {}, options)
-  const body = ResponseBody.parse('the status of a controller', response.body)
-  const status = {
-    address,
-    state:
-      (['leader', 'follower', 'learner', 'waiting'] as const).find(each => each === body.text('state')) ?? 'failed',
-    hasQuorum: body.flag('hasQuorum'),
-    clusterId: body.text('clusterId') || undefined,
-    problem: body.text('problem') || undefined,
-    refusals: body.texts('refusals')
-  } as const
-  const [peers, configured] = [body.texts('peers'), body.texts('configuredPeers')]
-  if (configured.length === 0) return { status, index: body.number('index'), peers }
+  const report = await requests.call(address, RequestCode.CONTROLLER_GET_STATUS, {}, options)
+  const { state, hasQuorum, peers, refusals, configuredPeers: configured, joining, brokerNames } = report
+  const [clusterId, problem, index] = [report.clusterId ?? undefined, report.problem ?? undefined, report.index ?? -1]
+  const status = { address, state, hasQuorum, clusterId, problem, refusals }
+  if (configured.length === 0) return { status, index, peers }
   return {
     status: {
       ...status,
       peers,
-      joining: body.texts('joining'),
+      joining,
       hasOutdatedPeers: configured.length !== peers.length || configured.some(peer => !peers.includes(peer)),
-      brokers: body.flag('isOpening') ? undefined : body.texts('brokers'),
-      brokerNames: body.texts('brokerNames')
+      brokers: report.isOpening ? undefined : report.brokers,
+      brokerNames
     },
-    index: body.members['index'] === null ? -1 : body.number('index'),
+    index,
     peers,
-    hasChangedPeers: body.flag('hasChangedPeers')
+    hasChangedPeers: report.hasChangedPeers
   }
 }
 

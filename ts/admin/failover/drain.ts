@@ -7,7 +7,6 @@ import { pause, timers } from '../../timers.js'
 import type { ControllerStatus, ReplicaGroup } from './failover-state.js'
 import { parseProperties } from '../requests/properties.js'
 import { type AdminCallOptions, type AdminRequests, orIfUnsupported } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 
 const DEFAULT_TIMEOUT_MS = 60_000
 /** The pause between two looks at the cluster. */
@@ -122,15 +121,12 @@ function judgeStop(
 }
 
 async function askNode(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<DrainedNode> {
-  const { body } = await requests.invoke(address, RequestCode.DRAIN_NODE, {}, options)
-  const node = ResponseBody.parse('the state of the drain', body)
-  const replicas = node.objects('replicas')
+  const { replicas, ...node } = await requests.call(address, RequestCode.DRAIN_NODE, {}, options)
   return {
-    controllers: node.texts('controllers'),
-    brokerNames: replicas.map(each => each.text('brokerName')),
-    addresses: replicas.map(each => each.text('address')),
-    leads: replicas.filter(each => each.flag('isMaster')).map(each => each.text('brokerName')),
-    ...node.numbers(['clientsNeedMs', 'minInSyncReplicas'])
+    ...node,
+    brokerNames: replicas.map(({ brokerName }) => brokerName),
+    addresses: replicas.map(each => each.address),
+    leads: replicas.filter(({ isMaster }) => isMaster).map(({ brokerName }) => brokerName)
   }
 }
 

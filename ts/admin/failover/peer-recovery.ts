@@ -1,4 +1,5 @@
 import { ConnectionError, InvalidArgumentError, TimeoutError } from '../../errors.js'
+import type { OtherGroup, SurvivingGroup } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { logOf } from './peer-progress.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
@@ -48,33 +49,27 @@ export async function planRecovery(
   address: string,
   options: AdminCallOptions
 ): Promise<RecoveryPlan> {
-  const response = await requests.invoke(address, RequestCode.CONTROLLER_RECOVER, { body: {} }, options)
-  const body = ResponseBody.parse('the plan of a recovery', response.body)
+  const status = await requests.call(address, RequestCode.CONTROLLER_RECOVER, { body: {} }, options)
+  const { clusterId, lostPeers, groups, otherGroups } = status
   return {
     address,
-    clusterId: body.text('clusterId'),
-    lostPeers: body.texts('lostPeers'),
-    replicas: await Promise.all(body.objects('groups').map(group => survivorOf(requests, group, options))),
-    silentReplicas: (
-      await Promise.all(body.objects('otherGroups').map(group => silentReplicasOf(requests, group, options)))
-    ).flat(),
-    waitingFor: body.text('waitingFor') || undefined
+    clusterId,
+    lostPeers,
+    replicas: await Promise.all(groups.map(group => survivorOf(requests, group, options))),
+    silentReplicas: (await Promise.all(otherGroups.map(group => silentReplicasOf(requests, group, options)))).flat(),
+    waitingFor: status.waitingFor ?? undefined
   }
 }
 
 async function survivorOf(
   requests: AdminRequests,
-  group: ResponseBody,
+  { brokerName, survivor: id, address, masterEpoch, replicas }: SurvivingGroup,
   options: AdminCallOptions
 ): Promise<SurvivingReplica> {
-  const [brokerName, id, address] = [group.text('brokerName'), group.number('survivor'), group.text('address')]
   const log = await logOf(requests, address, options)
   const epoch = await lastEpochOf(requests, address, options)
-  const replicas = group
-    .objects('replicas')
-    .map(each => ({ id: each.number('id'), address: each.text('address'), complete: each.flag('complete') }))
   const own = replicas.find(each => each.id === id)
-  if (own === undefined || epoch > group.number('masterEpoch')) throw missedElection(brokerName, id, epoch)
+  if (own === undefined || epoch > masterEpoch) throw missedElection(brokerName, id, epoch)
   return {
     brokerName,
     id,
@@ -89,17 +84,15 @@ async function survivorOf(
 
 async function silentReplicasOf(
   requests: AdminRequests,
-  group: ResponseBody,
+  { brokerName, masterEpoch, replicas }: OtherGroup,
   options: AdminCallOptions
 ): Promise<RecoveryPlan['silentReplicas']> {
-  const brokerName = group.text('brokerName')
-  const checked = group.objects('replicas').map(async replica => {
-    const [id, address] = [replica.number('id'), replica.text('address')]
+  const checked = replicas.map(async ({ id, address }) => {
     const epoch = await lastEpochOf(requests, address, options).catch((error: unknown) => {
       if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error
     })
     if (epoch === undefined) return [{ brokerName, id, address }]
-    if (epoch > group.number('masterEpoch')) throw missedElection(brokerName, id, epoch)
+    if (epoch > masterEpoch) throw missedElection(brokerName, id, epoch)
     return []
   })
   return (await Promise.all(checked)).flat()

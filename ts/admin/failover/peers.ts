@@ -8,6 +8,7 @@ import {
   quoted,
   toError
 } from '../../errors.js'
+import type { PeerChange, RecoveryRequest } from '../../remoting/bodies.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { pause } from '../../timers.js'
 import { controllerAt, problemUnder } from './controllers.js'
@@ -16,7 +17,6 @@ import { type ClusterView, type PeerProgress, logOf, progressOf, waitingFor } fr
 import { type RecoveryPlan, planRecovery } from './peer-recovery.js'
 import type { ControllerCallOptions, ReplicaAdmin } from './replicas.js'
 import { type AdminCallOptions, type AdminRequests, hasResponseCode } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 
 /** A long wait polls less often, because each request for a change is a line in the audit log. */
 const POLL_MS = { first: 100, last: 1_000 }
@@ -192,23 +192,26 @@ export class PeerAdmin {
     }
   }
 
-  async #change(body: object, options: ControllerCallOptions): Promise<PeerProgress | undefined> {
+  async #change(body: PeerChange, options: ControllerCallOptions): Promise<PeerProgress | undefined> {
     return this.#send(await this.#replicas.leader(options), RequestCode.CONTROLLER_CHANGE_PEERS, body, options)
   }
 
   async #send(
     address: string,
-    code: number,
-    body: object,
+    code: typeof RequestCode.CONTROLLER_CHANGE_PEERS | typeof RequestCode.CONTROLLER_RECOVER,
+    body: PeerChange | RecoveryRequest,
     options: AdminCallOptions
   ): Promise<PeerProgress | undefined> {
-    const response = await this.#requests.invoke(address, code, { body }, options)
-    const what = ResponseBody.parse('the state of a change', response.body).text('waitingFor')
-    return what === '' ? undefined : waitingFor(what)
+    const { waitingFor: what } = await this.#requests.call(address, code, { body }, options)
+    return what === null ? undefined : waitingFor(what)
   }
 
   /** Requests a change that needs a node to be stopped. It asks for the stop only once that would fail no send. */
-  async #vacate(address: string, change: object, options: ControllerCallOptions): Promise<PeerProgress | undefined> {
+  async #vacate(
+    address: string,
+    change: PeerChange,
+    options: ControllerCallOptions
+  ): Promise<PeerProgress | undefined> {
     const progress = await this.#change(change, options)
     if (progress === undefined) return undefined
     const { peers, groups } = await this.#view(options)

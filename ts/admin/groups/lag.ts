@@ -1,6 +1,6 @@
 import Long from 'long'
 import type { GroupLimitState } from '../../client/group-limits.js'
-import { limitStateOf } from '../../client/group-limits.js'
+import type { LimitReport } from '../../remoting/bodies.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import { RequestCode } from '../../remoting/request-code.js'
@@ -157,7 +157,8 @@ export async function readTimeSpans(
 export function parseLag(responses: readonly ResponseBody[]): GroupLag {
   return sumOf(
     responses.map(response => {
-      const limits = limitStateOf(response.members['limits'])
+      // Only this package's broker adds the member, from the struct of that name.
+      const limits = response.members['limits'] as LimitReport | undefined
       return {
         queues: response.queues('offsetTable').map(([queue, value]) => parseQueueLag(queue, value)),
         consumeTps: response.number('consumeTps'),

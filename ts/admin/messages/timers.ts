@@ -1,4 +1,5 @@
 /** Lists and recalls the timer messages that wait on a broker. */
+import Long from 'long'
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
@@ -7,7 +8,6 @@ import { RequestCode } from '../../remoting/request-code.js'
 import { readMessage, readQueue } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 
 /**
  * Apache's broker has timer messages only in send order, delivered ones among them. This many of the newest are read.
@@ -54,15 +54,14 @@ export async function nextTimers(
   const queue = new MessageQueue(TIMER_TOPIC, brokerName, 0)
   const listed = async (): Promise<NextTimers> => {
     const fields = { count: max, search }
-    const { body } = await requests.invoke(address, RequestCode.LIST_TIMERS, { fields }, options)
-    const response = ResponseBody.parse('the list of timers', body)
+    const next = await requests.call(address, RequestCode.LIST_TIMERS, { fields }, options)
     const timers = await Promise.all(
-      response.objects('timers').map(async each => {
-        const message = await readMessage(requests, queue, each.long('queueOffset'), options)
-        return message === undefined ? [] : [waiting(message, each.number('dueAt'))]
+      next.timers.map(async ({ queueOffset, dueAt }) => {
+        const message = await readMessage(requests, queue, Long.fromNumber(queueOffset), options)
+        return message === undefined ? [] : [waiting(message, dueAt)]
       })
     )
-    return { timers: timers.flat(), isPartial: response.flag('isPartial') }
+    return { timers: timers.flat(), isPartial: next.isPartial }
   }
   return orIfUnsupported(listed(), async () => {
     const { timers, isPartial } = await scanNewest(requests, address, queue, options)

@@ -13,8 +13,10 @@ import {
   excerpt,
   quoted
 } from '../../errors.js'
-import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import type { Responses } from '../../remoting/bodies.js'
+import { type Operation, RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { ExtField, RemotingCommand } from '../../remoting/types.js'
+import { parseBody } from '../../route/fast-json.js'
 import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js'
 import { MASTER_ID, PermName, parseClusterInfo } from '../../route/topic-route-data.js'
 import { retryTopicOf } from '../../message/topics.js'
@@ -22,6 +24,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { isBefore5 } from '../../remoting/version.js'
 import { whileMasterMoves } from './moving-master.js'
 import { ResponseBody } from './response-body.js'
+import type { RuntimeInfo } from '../servers/runtime-info.js'
 import { isLogical, realBroker } from '../../route/logical-queues.js'
 
 /** Options of every admin call. */
@@ -58,6 +61,16 @@ export interface RequestParts {
  * node share, so the masters that are up are enough.
  */
 export type Reach = 'each' | 'shared'
+
+/** A generated type as the body of a request. JSON leaves out an undefined member, which the server takes for null. */
+export type Sent<Body> = Body extends object
+  ? { [Key in keyof Body]: Sent<Body[Key]> }
+  : Body extends null
+    ? null | undefined
+    : Body
+
+/** A member of {@link Operation}. */
+export type AnyOperation = (typeof Operation)[keyof typeof Operation]
 
 const ADDRESS = /^[^\s;,/@]+:\d{1,5}$/
 
@@ -110,6 +123,32 @@ export class AdminRequests {
     const response = await supported(address, request)
     this.#versions.set(address, response.version)
     return response
+  }
+
+  /** As {@link invoke}, for a request of this package's own. It returns the body of the response. */
+  async call<Code extends keyof Responses>(
+    address: string,
+    code: Code,
+    request: RequestParts,
+    options: AdminCallOptions
+  ): Promise<Responses[Code]> {
+    const { body } = await this.invoke(address, code, request, options)
+    return parseBody(body, `the response of ${address} to request ${code}`)
+  }
+
+  /** As {@link invoke}, for an operation that shares its request code. */
+  perform(
+    address: string,
+    operation: AnyOperation,
+    request: RequestParts,
+    options: AdminCallOptions
+  ): Promise<RemotingCommand> {
+    return this.invoke(
+      address,
+      operation.code,
+      { ...request, fields: { ...operation.fields, ...request.fields } },
+      options
+    )
   }
 
   /**
@@ -198,14 +237,14 @@ export class AdminRequests {
   }
 
   /** A broker's runtime information. */
-  async runtimeOf(address: string, options: AdminCallOptions): Promise<Readonly<Record<string, string>>> {
+  async runtimeOf(address: string, options: AdminCallOptions): Promise<RuntimeInfo> {
     const { body } = await this.invoke(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
     return ResponseBody.parse('the runtime information', body).textEntries('table')
   }
 
   /** The names of the brokers in a broker's process, which share their topics and groups. Empty for Apache's. */
   async replicaGroupsOf(address: string, options: AdminCallOptions): Promise<string[]> {
-    return (await this.runtimeOf(address, options))['replicaGroups']?.split(';') ?? []
+    return (await this.runtimeOf(address, options)).replicaGroups?.split(';') ?? []
   }
 
   /** The brokers of the chosen cluster, also those without a master. @throws as {@link chosen} */

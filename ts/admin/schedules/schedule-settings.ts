@@ -7,7 +7,8 @@ import type { AnyTopic, TopicMessageInit } from '../../message/typed-topic.js'
 import { definedMessage, isDefinition } from '../../message/typed-topic.js'
 import { suggestion } from '../../options.js'
 
-import type { ResponseBody } from '../requests/response-body.js'
+import type { ScheduleDefinition, ScheduleView, Timing } from '../../remoting/bodies.js'
+import type { Sent } from '../requests/requests.js'
 
 /** What a schedule sends. Body and properties together have at most 16 KiB. */
 export interface ScheduleMessage extends Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'properties'> {
@@ -88,7 +89,7 @@ function checkFields(what: string, given: object, names: readonly string[]): voi
   )
 }
 
-function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
+function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): Timing {
   if (everyMs === undefined && typeof cron === 'string' && ['string', 'undefined'].includes(typeof timeZone))
     return { cron, timeZone: timeZone ?? 'UTC' }
   if (everyMs !== undefined && Number.isSafeInteger(everyMs) && (cron ?? timeZone) === undefined) return { everyMs }
@@ -102,7 +103,7 @@ export type TopicScheduleSettings<Topic extends AnyTopic> = ScheduleTiming &
   Omit<ScheduleSettings, 'message' | keyof ScheduleTiming> & { readonly message: TopicMessageInit<Topic> }
 
 /** The body of a request that sets a schedule. The broker checks expression, zone and limits. @throws InvalidArgumentError */
-export function encodeSettings(settings: ScheduleSettings): object {
+export function encodeSettings(settings: ScheduleSettings): Sent<ScheduleDefinition> {
   checkFields('a schedule', settings, ['cron', 'timeZone', 'everyMs', 'catchUp', 'waitFor', 'message'])
   checkFields("a schedule's message", settings.message, ['topic', 'body', 'tags', 'keys', 'properties', 'priority'])
   const { catchUp = 'latest', waitFor } = settings
@@ -123,39 +124,34 @@ export function encodeSettings(settings: ScheduleSettings): object {
   }
 }
 
-function optionalNumber(body: ResponseBody, name: string): number | undefined {
-  return body.text(name) === '' ? undefined : body.number(name)
-}
-
 /** @param brokerName the broker that responded */
-export function decodeInfo(body: ResponseBody, brokerName: string): ScheduleInfo {
-  const timing = body.object('timing')
-  const cron = timing.text('cron') || undefined
+export function decodeInfo(view: ScheduleView, brokerName: string): ScheduleInfo {
+  const { cron, timeZone = 'UTC', everyMs } = view.timing
+  const { name, topic, catchUp, waitFor, ambiguity, paused, missed, problem } = view
   return {
-    name: body.text('name'),
-    brokerName: body.text('firesOn') || brokerName,
-    topic: body.text('topic'),
+    name,
+    brokerName: view.firesOn ?? brokerName,
+    topic,
     cron,
-    timeZone: cron && (timing.text('timeZone') || 'UTC'),
-    everyMs: optionalNumber(timing, 'everyMs'),
-    catchUp: body.text('catchUp') as CatchUp,
-    ...(body.text('waitFor') !== '' && { waitFor: body.text('waitFor') }),
-    ...(body.text('ambiguity') !== '' && { ambiguity: body.text('ambiguity') }),
-    paused: body.flag('paused'),
-    nextDueAt: optionalNumber(body, 'nextDueMs'),
-    lastDueAt: optionalNumber(body, 'lastDueMs'),
-    missed: body.number('missed'),
-    problem: body.text('problem') || undefined
+    timeZone: cron && timeZone,
+    everyMs,
+    catchUp,
+    ...(waitFor && { waitFor }),
+    ...(ambiguity && { ambiguity }),
+    paused,
+    nextDueAt: view.nextDueMs ?? undefined,
+    lastDueAt: view.lastDueMs ?? undefined,
+    missed,
+    problem: problem ?? undefined
   }
 }
 
-export function decodeMessage(body: ResponseBody): Schedule['message'] {
-  const message = body.object('message')
-  const properties = message.textEntries('properties')
+export function decodeMessage({ topic, message }: ScheduleView): Schedule['message'] {
+  const { body = '', properties = {} } = { ...message }
   const priority = properties[MessageConst.PRIORITY]
   return {
-    topic: body.text('topic'),
-    body: Buffer.from(message.text('body'), 'base64'),
+    topic,
+    body: Buffer.from(body, 'base64'),
     tags: properties[MessageConst.TAGS],
     keys: properties[MessageConst.KEYS],
     priority: priority === undefined ? undefined : Number(priority),

@@ -2,10 +2,10 @@ import { InvalidArgumentError, NotSupportedError, RouteError, excerpt, quoted } 
 import { compareText } from '../../message/message-queue.js'
 import type { AnyTopic, ByTopic } from '../../message/typed-topic.js'
 import { nameOf } from '../../message/typed-topic.js'
+import type { ScheduleDefinition, ScheduleView, Schedules } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from '../requests/requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 import type { Schedule, ScheduleInfo, ScheduleSettings, TopicScheduleSettings } from './schedule-settings.js'
 import { decodeInfo, decodeMessage, encodeSettings } from './schedule-settings.js'
 
@@ -15,11 +15,13 @@ export interface ScheduleCallOptions extends AdminCallOptions {
   readonly cluster?: string | undefined
 }
 
+type Query = typeof RequestCode.GET_SCHEDULE | typeof RequestCode.LIST_SCHEDULES
+
 /** What one broker knows of a schedule. Every broker has an entry, which names the one that fires it. */
 interface Entry {
   readonly broker: BrokerAt
   readonly info: ScheduleInfo
-  readonly body: ResponseBody
+  readonly body: ScheduleView
 }
 
 /** The masters that support schedules, and their entries, both sorted by broker name. */
@@ -65,7 +67,8 @@ export class ScheduleAdmin {
     const definition = encodeSettings(settings as ScheduleSettings)
     const topic = nameOf(settings.message.topic)
     const put = async (broker: BrokerAt, firesOn: string, keepBroker = false): Promise<void> => {
-      const request = { fields: { name, topic, keepBroker }, body: { ...definition, firesOn } }
+      const body: Sent<ScheduleDefinition> = { ...definition, firesOn }
+      const request = { fields: { name, topic, keepBroker }, body }
       await this.#requests.invokeMaster(broker, RequestCode.SET_SCHEDULE, request, options)
     }
     const { brokers, entries } = await this.#find(name, options)
@@ -175,7 +178,7 @@ export class ScheduleAdmin {
     throw new RouteError(`schedule ${name} was deleted on broker ${broker.brokerName} while it was set; set it again`)
   }
 
-  async #survey(code: number, request: RequestParts, { cluster, signal }: ScheduleCallOptions): Promise<Survey> {
+  async #survey(code: Query, request: RequestParts, { cluster, signal }: ScheduleCallOptions): Promise<Survey> {
     const masters = await this.#requests.chosen({ cluster, signal })
     masters.sort((a, b) => compareText(a.brokerName, b.brokerName))
     const found = await Promise.all(
@@ -190,10 +193,10 @@ export class ScheduleAdmin {
     )
   }
 
-  async #query(broker: BrokerAt, code: number, request: RequestParts, options: AdminCallOptions): Promise<Entry[]> {
-    const response = await this.#requests.invokeMaster(broker, code, request, options)
-    const bodies = ResponseBody.parse('the schedules', response.body).objects('schedules')
-    return bodies.map(body => ({ broker, body, info: decodeInfo(body, broker.brokerName) }))
+  async #query(broker: BrokerAt, code: Query, request: RequestParts, options: AdminCallOptions): Promise<Entry[]> {
+    const ask = ({ address }: BrokerAt): Promise<Schedules> => this.#requests.call(address, code, request, options)
+    const { schedules } = await this.#requests.onMaster(broker, options, ask)
+    return schedules.map(body => ({ broker, body, info: decodeInfo(body, broker.brokerName) }))
   }
 }
 

@@ -1,5 +1,28 @@
+/** Reads a broker's runtime information, which is a table of texts. */
+import type { NodeFacts, OwnFacts, ReplicationFacts } from '../../remoting/bodies.js'
+
+/** The keys that are read of those in `AdminBrokerProcessor.java#prepareRuntimeInfo`. */
+type ApacheKey =
+  | 'bootTimestamp'
+  | 'brokerVersionDesc'
+  | 'commitLogDirCapacity'
+  | 'commitLogDiskRatio'
+  | 'consumeQueueDiskRatio'
+  | 'earliestMessageTimeStamp'
+  | 'getTransferedTps'
+  | 'getTransferredTps'
+  | 'msgPutTotalTodayMorning'
+  | 'msgPutTotalTodayNow'
+  | 'putTps'
+  | 'runtime'
+
+/** Each entry may be missing, because the broker may be Apache's or of another release. */
+export type RuntimeInfo = {
+  readonly [Key in ApacheKey | keyof OwnFacts | keyof ReplicationFacts | keyof NodeFacts]?: string
+}
+
 /** What this package's broker reports as wrong in its runtime information. Apache's has no such fields. */
-export function brokerProblems(runtime: Readonly<Record<string, string>>): {
+export function brokerProblems(runtime: RuntimeInfo): {
   stalled?: string
   dropped?: string
   removed?: string
@@ -34,9 +57,7 @@ export function brokerProblems(runtime: Readonly<Record<string, string>>): {
 }
 
 /** What keeps a broker from storing or acknowledging messages. A slave's role is not counted. */
-export function sendObstacle(
-  runtime: Readonly<Record<string, string>>
-): { readonly isDisk: boolean; readonly text: string } | undefined {
+export function sendObstacle(runtime: RuntimeInfo): { readonly isDisk: boolean; readonly text: string } | undefined {
   const { sendObstacle: kind = '', sendObstacleDescription: description, brokerId = '0', masterEpoch = '0' } = runtime
   if (kind === '' || kind === 'not_master') return undefined
   const isDisk = kind === 'disk'
@@ -51,6 +72,6 @@ export function sendObstacle(
 }
 
 /** Whether runtime information comes from this package's broker. Its version reads like Apache's. */
-export function isNativeBroker(runtime: Readonly<Record<string, string>>): boolean {
-  return 'droppedMessages' in runtime
+export function isNativeBroker(runtime: RuntimeInfo): boolean {
+  return runtime.droppedMessages !== undefined
 }

@@ -1,27 +1,17 @@
 /** Asks a broker how far a group has come with one record. */
 import type { MessageFailure } from '../../message/failure.js'
 import { decodeFailure } from '../../message/failure.js'
+import type { DeliveryStage } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { queueOf } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 import type { StoredCopy } from './copies.js'
 
-/** `crates/broker-core/src/metrics/delivery_state.rs` documents the members. */
+/** A broker's `DeliveryState`, or what its offsets say. */
 export interface Delivery {
   /** Apache's broker has only the offset: at `offsetBehind` the message may have been pulled, at `offsetPassed` popped and in flight. */
-  readonly stage:
-    | 'noGroup'
-    | 'noOffset'
-    | 'waiting'
-    | 'pulled'
-    | 'held'
-    | 'failed'
-    | 'handedBack'
-    | 'passed'
-    | 'offsetBehind'
-    | 'offsetPassed'
+  readonly stage: DeliveryStage | 'offsetBehind' | 'offsetPassed'
   readonly redeliveries: number
   readonly visibleAt?: number
   readonly failure?: MessageFailure | undefined
@@ -35,14 +25,14 @@ export function readDelivery(
 ): Promise<Delivery> {
   const { topic, queueId, queueOffset } = message
   const fields = { consumerGroup: group, topic, queueId, offset: queueOffset }
-  const reported = requests.invoke(address, RequestCode.GET_DELIVERY_STATE, { fields }, options).then(({ body }) => {
-    const state = ResponseBody.parse('the delivery state', body)
-    return {
-      stage: state.text('stage') as Delivery['stage'],
-      ...state.numbers(['redeliveries', 'visibleAt']),
-      failure: decodeFailure(state.text('failure') || undefined)
-    }
-  })
+  const reported = requests
+    .call(address, RequestCode.GET_DELIVERY_STATE, { fields }, options)
+    .then(({ stage, redeliveries, visibleAt = 0, failure }) => ({
+      stage,
+      redeliveries,
+      visibleAt,
+      failure: decodeFailure(failure)
+    }))
   return orIfUnsupported<Delivery>(reported, async () => {
     const { brokerApi } = requests.instance
     const offset = await brokerApi.queryConsumerOffset(address, group, queueOf(message), requests.limits(options))

@@ -180,15 +180,8 @@ export class LiteTopicAdmin {
   ): Promise<LiteTopicPage> {
     const { prefix, after, group, byLag } = options
     const fields = { topic, prefix, after, group, byLag, maxCount }
-    const { body } = await this.#requests.invoke(address, RequestCode.LIST_LITE_TOPICS, { fields }, options)
-    const page = ResponseBody.parse('the list of lite topics', body)
-    const liteTopics = page.objects('liteTopics').map(each => ({
-      name: each.text('name'),
-      brokerName,
-      ...each.numbers(['minOffset', 'maxOffset', 'lastTimestamp']),
-      lag: each.object('lag').numbers(Object.keys(each.object('lag').members))
-    }))
-    return { total: page.number('total'), liteTopics }
+    const { total, liteTopics } = await this.#requests.call(address, RequestCode.LIST_LITE_TOPICS, { fields }, options)
+    return { total, liteTopics: liteTopics.map(({ name, ...figures }) => ({ name, brokerName, ...figures })) }
   }
 
   /** All that Apache's broker can list. */

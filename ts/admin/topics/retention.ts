@@ -4,11 +4,11 @@ import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
 import { InvalidArgumentError, NotSupportedError, excerpt, quoted } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
+import type * as Bodies from '../../remoting/bodies.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { parseProperties } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
-import { ResponseBody } from '../requests/response-body.js'
 
 /** The count, size and age of some stored messages of a topic. */
 export interface StoredMessages {
@@ -101,13 +101,10 @@ async function storageOn(
 ): Promise<TopicStorage> {
   const brokers = await Promise.all(
     masters.map(async broker => {
-      const body = await invoke(requests, broker, RequestCode.GET_TOPIC_STORAGE, fields, options)
-      return {
-        brokerName: broker.brokerName,
-        retentionSource: body.text('retentionSource') as BrokerStorage['retentionSource'],
-        ...body.numbers(['retentionMs', 'archivedBytes', ...COUNTS]),
-        ...(body.text('waitingBytes') !== '' && body.numbers(['waitingBytes']))
-      }
+      const storage = await invoke(requests, broker, RequestCode.GET_TOPIC_STORAGE, fields, options)
+      const { retentionSource, retentionMs, archivedBytes, messages, bytes, oldestTimestamp, waitingBytes } = storage
+      const stored = { retentionSource, retentionMs, archivedBytes, messages, bytes, oldestTimestamp }
+      return { brokerName: broker.brokerName, ...stored, ...(waitingBytes !== undefined && { waitingBytes }) }
     })
   )
   return { ...sumOf(brokers), brokers: brokers.sort((a, b) => compareText(a.brokerName, b.brokerName)) }
@@ -123,11 +120,11 @@ export async function purgeTopic(
   checkNotSystemTopic(topic)
   const fields = { topic, before: purgeTime(options) }
   const masters = await requests.mastersOf(topic, options)
-  const ask = (code: number, waiting: boolean): Promise<ResponseBody[]> =>
+  const ask = <Code extends StorageCode>(code: Code, waiting: boolean): Promise<Bodies.Responses[Code][]> =>
     Promise.all(masters.map(broker => invoke(requests, broker, code, { ...fields, waiting }, options)))
   // A real purge is previewed too, so that it begins only if every broker supports it.
   const previews = await ask(RequestCode.GET_TOPIC_STORAGE, true)
-  const earlier = masters.find((_, at) => previews[at]!.members['waiting'] === undefined)
+  const earlier = masters.find((_, at) => previews[at]!.waiting === undefined)
   if (options.includeWaiting && earlier !== undefined) {
     throw new NotSupportedError(
       `broker ${earlier.brokerName} is an earlier release, and cannot drop the delayed messages and retries of topic ${topic}; upgrade it`
@@ -136,13 +133,14 @@ export async function purgeTopic(
   const bodies = options.dryRun ? previews : await ask(RequestCode.PURGE_TOPIC, options.includeWaiting === true)
   // Counted again, because a popped job may have moved from the topic to a retry topic since the preview.
   const counts = options.dryRun || options.includeWaiting ? previews : await ask(RequestCode.GET_TOPIC_STORAGE, true)
-  const waiting = waitingIn(counts.map(body => body.object('waiting')))
-  return { ...sumOf(bodies.map(body => body.numbers(COUNTS))), brokers: namesOf(masters), ...(waiting && { waiting }) }
+  const waiting = waitingIn(counts.flatMap(storage => storage.waiting ?? []))
+  return { ...sumOf(bodies), brokers: namesOf(masters), ...(waiting && { waiting }) }
 }
 
-function waitingIn(bodies: readonly ResponseBody[]): WaitingCopies | undefined {
-  const sum = (name: string): number => bodies.reduce((all, body) => all + body.number(name), 0)
-  const [delayed, retries, isPartial] = [sum('delayed'), sum('retries'), bodies.some(body => body.flag('isPartial'))]
+function waitingIn(counts: readonly Bodies.WaitingCopies[]): WaitingCopies | undefined {
+  const delayed = counts.reduce((sum, each) => sum + each.delayed, 0)
+  const retries = counts.reduce((sum, each) => sum + each.retries, 0)
+  const isPartial = counts.some(each => each.isPartial)
   return delayed + retries > 0 || isPartial ? { delayed, retries, isPartial } : undefined
 }
 
@@ -216,8 +214,6 @@ export function purgeTime(options: PurgeOptions): number {
   return toTimestamp(options.before)
 }
 
-const COUNTS = ['messages', 'bytes', 'oldestTimestamp'] as const
-
 export function sumOf(parts: readonly StoredMessages[]): StoredMessages {
   const times = parts.map(({ oldestTimestamp }) => oldestTimestamp).filter(time => time > 0)
   return {
@@ -227,18 +223,17 @@ export function sumOf(parts: readonly StoredMessages[]): StoredMessages {
   }
 }
 
-async function invoke(
+type StorageCode = typeof RequestCode.GET_TOPIC_STORAGE | typeof RequestCode.PURGE_TOPIC
+
+async function invoke<Code extends StorageCode>(
   requests: AdminRequests,
   broker: BrokerAt,
-  code: number,
+  code: Code,
   fields: { readonly topic: string; readonly before: number | undefined; readonly waiting?: boolean },
   options: AdminCallOptions
-): Promise<ResponseBody> {
+): Promise<Bodies.Responses[Code]> {
   try {
-    return ResponseBody.parse(
-      'the stored messages',
-      (await requests.invokeMaster(broker, code, { fields }, options)).body
-    )
+    return await requests.onMaster(broker, options, ({ address }) => requests.call(address, code, { fields }, options))
   } catch (cause) {
     if (!(cause instanceof NotSupportedError)) throw cause
     const limitation =

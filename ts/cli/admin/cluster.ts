@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import type { RuntimeInfo } from '../../admin/servers/runtime-info.js'
 import { grouped, size, span } from '../../format.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
@@ -116,16 +117,16 @@ function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
   )
 }
 
-function numbersOf(runtime: Readonly<Record<string, string>>): Partial<BrokerLine> {
-  const first = (name: string): number => Number(runtime[name]?.split(' ')[0] ?? 0)
+function numbersOf(runtime: RuntimeInfo): Partial<BrokerLine> {
+  const first = (name: keyof RuntimeInfo): number => Number(runtime[name]?.split(' ')[0] ?? 0)
   return {
-    version: runtime['brokerVersionDesc'] ?? '-',
-    ...(runtime['packageVersion'] !== undefined && { packageVersion: runtime['packageVersion'] }),
-    ...(runtime['outsideAddress'] !== undefined && { outsideAddress: runtime['outsideAddress'] }),
+    version: runtime.brokerVersionDesc ?? '-',
+    ...(runtime.packageVersion !== undefined && { packageVersion: runtime.packageVersion }),
+    ...(runtime.outsideAddress !== undefined && { outsideAddress: runtime.outsideAddress }),
     putTps: first('putTps'),
     getTps: first('getTransferredTps') || first('getTransferedTps'),
     // Apache's broker reports -1 when it cannot measure the disk.
     ...(first('commitLogDiskRatio') > 0 && { diskRatio: first('commitLogDiskRatio') }),
-    bootTimestamp: Number(runtime['bootTimestamp'])
+    bootTimestamp: Number(runtime.bootTimestamp)
   }
 }

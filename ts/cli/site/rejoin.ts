@@ -6,7 +6,7 @@ import { FRESH_COPY } from '../../data-directory/files.js'
 import { storeIn } from '../../data-directory/locate.js'
 import { counted, grouped } from '../../format.js'
 import { findUnreplicated, rejoinStore } from '../../native.js'
-import { RequestCode } from '../../remoting/request-code.js'
+import { Operation } from '../../remoting/request-code.js'
 import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
 import { type AdminCommandOptions, withAdmin } from '../admin/command.js'
 import { quotedAddress } from '../shell.js'
@@ -54,9 +54,8 @@ async function unreplicatedFrom(root: string, takeOvers: Buffer[]): Promise<numb
 /** Each broker has that of its own log. Of an earlier release, only the former standbys do. */
 async function readTakeOvers({ brokers, requests }: Admin): Promise<Buffer[]> {
   const addresses = (await brokers.list()).flatMap(({ brokerAddrs }) => Array.from(brokerAddrs.values()))
-  const request = { fields: { part: 'takeOver' } }
   const responses = await Promise.all(
-    addresses.map(address => requests.invoke(address, RequestCode.EXCHANGE_BROKER_HA_INFO, request, {}))
+    addresses.map(address => requests.perform(address, Operation.GetTakeOver, {}, {}))
   )
   return responses.map(({ body }) => body).filter(({ length }) => length > 0)
 }

@@ -1,9 +1,9 @@
 /** Whether a consumer's listener or a limit is why a queue makes no progress. */
 import type { GroupLimitState } from '../../client/group-limits.js'
-import { limitStateOf } from '../../client/group-limits.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import type { LimitReport } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
-import { parseFastJson } from '../../route/fast-json.js'
+import { parseBody } from '../../route/fast-json.js'
 import type { ListenerState } from '../queues/arrivals.js'
 import type { GroupMember } from './group-member.js'
 
@@ -47,7 +47,7 @@ export async function reachedLimit(
       { consumerGroup: config.consumerGroup },
       instance.waitOptions(signal)
     )
-    return limitStateOf(parseFastJson(body, 'the limits of the group'))?.reached
+    return parseBody<LimitReport | null>(body, 'the limits of the group')?.reached
   } catch {
     // The other requests of the health check report a broker that is unreachable.
     return undefined

@@ -82,7 +82,7 @@ pub fn restore(root: &Path, state: &[u8], messages: &mut dyn BufRead, fs: &Arc<d
         for (part, len) in &state.snapshots {
             let snapshot = rest.split_off(..*len).ok_or(MALFORMED)?;
             if let Verdict::Fetch(wanted) = gate.check()?
-                && wanted == part
+                && wanted.name() == part
             {
                 gate.receive(wanted, snapshot)?;
                 gate.check()?;

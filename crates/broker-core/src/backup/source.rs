@@ -6,6 +6,7 @@ use std::io;
 use rocketmq_auth::{TlsMode, User, seal_for};
 use rocketmq_codec::{Refusal, response_code};
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::error::store_error;
@@ -23,9 +24,10 @@ const ATTEMPTS: usize = 10;
 const GENERATED_KEYS: [&str; 3] = ["credentials.json", "server.key", "server.pem"];
 
 /// The first line of a state, which tells the caller what else to copy.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Summary {
+#[ts(rename = "BackupSummary")]
+pub struct Summary {
     broker_name: String,
     /// The id of the log, which all its replicas share. An emptied or restored store gets a new one.
     #[serde(default)]
@@ -59,7 +61,7 @@ pub(super) struct Summary {
 }
 
 /// What a broker asks of its clients, as 0.6.0 has recorded it.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, TS)]
 #[serde(default)]
 struct Protection {
     users: bool,
@@ -68,7 +70,7 @@ struct Protection {
 }
 
 /// The part of `directory.json` that a backup passes on. `ts/data-directory/record.ts` writes that file.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, TS)]
 #[serde(default)]
 struct DirectoryRecord {
     inherits: BTreeMap<String, String>,
@@ -101,10 +103,10 @@ pub(super) struct State {
 pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     let (term, mut tail, mut snapshots) = (term(core), Vec::new(), Vec::new());
     // First, so that the log has all that they cover.
-    for part in states(core).filter_map(|(listed, _)| listed.part) {
+    for snapshot in states(core).filter_map(|(listed, _)| listed.snapshot) {
         let before = tail.len();
-        owner_of(core, part)?.write(&mut tail)?;
-        snapshots.push((part.to_owned(), tail.len() - before));
+        owner_of(core, snapshot)?.write(&mut tail)?;
+        snapshots.push((snapshot.name().to_owned(), tail.len() - before));
     }
     // The tables are read last, so that every message has its topic. Only a deletion in between would undo that.
     let read = |_| {
@@ -183,7 +185,7 @@ fn term(core: &Core) -> String {
 }
 
 /// A request for a page of the log.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, TS)]
 pub struct LogRequest {
     /// That of the state. After a restart or an election, the log may have other records at its last positions.
     term: String,

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use rocketmq_codec::body::TopicConfig;
+use rocketmq_codec::operation::Operation;
 use rocketmq_store::copies_of;
 
 use super::restore::{Parsed, parse};
@@ -11,7 +12,6 @@ use crate::error::Attempt;
 use crate::lite::starts::Starts;
 use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::lite;
-use crate::role::states::LITE_PART;
 
 /// A topic of one broker's backup.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl BackedUpTopic {
         for (part, len) in &state.snapshots {
             let (snapshot, rest) = snapshots.split_at(*len);
             snapshots = rest;
-            if is_parent && part == LITE_PART {
+            if is_parent && part == Operation::CopyLiteTopics.name() {
                 lite_starts = Starts::read(snapshot, topic)?;
             }
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use smol_str::SmolStr;
+use ts_rs::TS;
 
 use super::Groups;
 use super::rate_window::{Quota, RateWindow};
@@ -60,12 +61,20 @@ impl Allowance<'_> {
 }
 
 /// The limits of a group, and the one that keeps its messages waiting. The names are those of the TypeScript API.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, TS)]
+#[ts(optional_fields)]
 pub struct LimitReport {
     #[serde(flatten)]
     limits: GroupLimits,
     #[serde(skip_serializing_if = "Option::is_none")]
-    reached: Option<&'static str>,
+    reached: Option<GroupLimit>,
+}
+
+#[derive(Debug, Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+enum GroupLimit {
+    MaxInFlight,
+    RateLimit,
 }
 
 impl Groups {
@@ -100,8 +109,11 @@ impl Groups {
         // A busy window frees a few messages in every millisecond, which held pops take a moment later.
         let is_rate_used =
             limits.rate_limit.is_some_and(|rate| allowance.by_rate <= Quota::per_second(rate).count / 10);
-        let reached =
-            if allowance.by_in_flight == 0 { Some("maxInFlight") } else { is_rate_used.then_some("rateLimit") };
+        let reached = if allowance.by_in_flight == 0 {
+            Some(GroupLimit::MaxInFlight)
+        } else {
+            is_rate_used.then_some(GroupLimit::RateLimit)
+        };
         Some(LimitReport { limits, reached })
     }
 }

@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rocketmq_auth::Checks;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use super::live_config::LiveConfig;
 use super::node_wide::NodeWide;
@@ -48,7 +49,7 @@ pub struct FurtherSet {
 }
 
 /// Where the history of a former cluster ends in the log of a replica group that has taken it over.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct TakeOver {
     /// The id of the former cluster.

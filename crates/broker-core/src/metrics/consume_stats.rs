@@ -11,7 +11,7 @@ use super::lag::popped_in_flight;
 use super::lite::{Progress, bound_groups, progress};
 use super::queues::{check_stats_queues, store_time};
 use crate::context::Core;
-use crate::group::limits::LimitReport;
+pub use crate::group::limits::LimitReport;
 use crate::meta::topic::Topic;
 
 /// `ConsumeStats.java`.

@@ -2,12 +2,14 @@
 
 use rocketmq_codec::Refusal;
 use serde::Serialize;
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::group::checkpoints::{OpenMessage, SourceName};
 
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
+#[ts(rename = "DeliveryStage")]
 enum Stage {
     /// This broker does not have the group.
     NoGroup,
@@ -27,8 +29,9 @@ enum Stage {
 }
 
 /// The state of a message in a group.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
+#[ts(optional_fields)]
 pub struct DeliveryState {
     stage: Stage,
     /// Earlier orderly pops of it, which its record does not count.

@@ -11,6 +11,7 @@ use rocketmq_codec::{Refusal, excerpt, response_code};
 use serde::Serialize;
 use serde_json::{Value, json};
 use smol_str::SmolStr;
+use ts_rs::TS;
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -451,7 +452,12 @@ fn first_names(
 }
 
 /// Not Apache's: `total` names have the prefix, and `liteTopics` are the first, each with the lag of the groups that follow it.
-pub fn list(core: &Core, channel: &dyn ClientChannel, parent: &str, request: &Listing<'_>) -> Result<Value, Refusal> {
+pub fn list(
+    core: &Core,
+    channel: &dyn ClientChannel,
+    parent: &str,
+    request: &Listing<'_>,
+) -> Result<LiteTopicPage, Refusal> {
     parent_topic(core, parent)?;
     limits::check(request.count, MAX_LISTED, "lite topics in one response")?;
     if let Some(group) = request
@@ -481,7 +487,26 @@ pub fn list(core: &Core, channel: &dyn ClientChannel, parent: &str, request: &Li
         // The group may have gone on since the span was taken.
         let lag = |(viewer, offset): (&Viewer, i64)| (viewer.group.clone(), (max - offset.max(min)).max(0));
         let lags: BTreeMap<_, _> = offsets.into_iter().flatten().map(lag).collect();
-        Ok(json!({ "name": name, "minOffset": min, "maxOffset": max, "lastTimestamp": last_ms, "lag": lags }))
+        Ok(ListedLiteTopic { name, min_offset: min, max_offset: max, last_timestamp: last_ms, lag: lags })
     });
-    Ok(json!({ "total": total, "liteTopics": listed.collect::<Result<Vec<_>, Refusal>>()? }))
+    Ok(LiteTopicPage { total, lite_topics: listed.collect::<Result<_, Refusal>>()? })
+}
+
+/// Some lite topics of a parent.
+#[derive(Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+pub struct LiteTopicPage {
+    total: usize,
+    lite_topics: Vec<ListedLiteTopic>,
+}
+
+#[derive(Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+struct ListedLiteTopic {
+    name: SmolStr,
+    min_offset: i64,
+    max_offset: i64,
+    last_timestamp: i64,
+    /// By the name of the group.
+    lag: BTreeMap<String, i64>,
 }

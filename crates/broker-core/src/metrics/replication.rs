@@ -1,13 +1,37 @@
 //! Role and replication lag, for the runtime info and for Prometheus. A broker that does not replicate has none of it.
 
+use serde::Serialize;
+use ts_rs::TS;
+
 use crate::config::BrokerRole;
 use crate::context::Core;
 use crate::stats::page::Page;
 use crate::time::cluster_clock::Trust;
 
-/// Runtime key, metric name, help and value.
-fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 7] {
+/// The entries of the runtime info that a replica has. Its metrics describe the numbers.
+#[derive(Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+#[ts(optional_fields)]
+pub struct ReplicationFacts {
+    broker_role: &'static str,
+    broker_id: i64,
+    master_epoch: i64,
+    in_sync_replicas: i64,
+    replication_lag_bytes: i64,
+    replication_lag_seconds: i64,
+    confirm_offset: i64,
+    clock_error_seconds: i64,
+    clocks_disagree: bool,
+    disk_problem: Option<String>,
+}
+
+pub(super) fn replication_facts(core: &Core) -> Option<ReplicationFacts> {
     let Core { meta, store, writer, .. } = core;
+    let config = &meta.config().replication;
+    if !config.is_enabled() {
+        return None;
+    }
+    let role = config.fixed_role().unwrap_or(if meta.is_master() { BrokerRole::SyncMaster } else { BrokerRole::Slave });
     let (links, end) = (writer.replicas.links(), store.max_physical_offset());
     let in_sync = links.iter().filter(|(_, is_in_sync)| *is_in_sync).count() as i64 + i64::from(meta.is_master());
     let lag = if meta.is_master() {
@@ -19,48 +43,40 @@ fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 7] {
         let last_ms = Some(store.last_store_timestamp()).filter(|last_ms| *last_ms > 0);
         (core.clock.now_ms() - last_ms.unwrap_or(core.started_ms)).max(0) / 1_000
     };
-    [
-        ("brokerId", "rocketmq_broker_id", "0 for the master, -1 without a role", meta.broker_id().unwrap_or(-1)),
-        ("masterEpoch", "rocketmq_master_epoch", "Increases with each election", meta.topics.epoch().into()),
-        ("inSyncReplicas", "rocketmq_in_sync_replicas", "The master and its connected in-sync slaves", in_sync),
-        ("replicationLagBytes", "rocketmq_replication_lag_bytes", "Lag of this slave, or of the slowest one", lag),
-        (
-            "replicationLagSeconds",
-            "rocketmq_replication_lag_seconds",
-            "How long ago this slave last had all that its master had",
-            writer.replicas.lag().map_or_else(unconnected_lag, |lag| lag.as_secs().cast_signed()),
-        ),
-        (
-            "confirmOffset",
-            "rocketmq_confirm_offset",
-            "Commit log offset up to which consumers can read",
-            writer.replicas.confirm_offset(),
-        ),
-        (
-            "clockErrorSeconds",
-            "rocketmq_clock_error_seconds",
-            "How far this machine's clock is ahead of the time that the replicas agree on",
-            core.cluster_clock.as_ref().map_or(0, |clock| clock.error_ms() / 1_000),
-        ),
-    ]
-}
-
-pub(super) fn replication_facts(core: &Core) -> Vec<(String, String)> {
-    let config = &core.meta.config().replication;
-    if !config.is_enabled() {
-        return Vec::new();
-    }
-    let role =
-        config.fixed_role().unwrap_or(if core.meta.is_master() { BrokerRole::SyncMaster } else { BrokerRole::Slave });
-    let numbers = gauges(core).into_iter().map(|(key, _, _, value)| (key.to_owned(), value.to_string()));
-    let problem = core.writer.replicas.fitness.problem().map(|problem| ("diskProblem".to_owned(), problem));
-    let is_disputed = core.cluster_clock.as_ref().is_some_and(|clock| clock.trust() == Trust::Disputed);
-    let named = [("brokerRole", role.name().to_owned()), ("clocksDisagree", is_disputed.to_string())];
-    numbers.chain(named.map(|(key, value)| (key.to_owned(), value))).chain(problem).collect()
+    Some(ReplicationFacts {
+        broker_role: role.name(),
+        broker_id: meta.broker_id().unwrap_or(-1),
+        master_epoch: meta.topics.epoch().into(),
+        in_sync_replicas: in_sync,
+        replication_lag_bytes: lag,
+        replication_lag_seconds: writer.replicas.lag().map_or_else(unconnected_lag, |lag| lag.as_secs().cast_signed()),
+        confirm_offset: writer.replicas.confirm_offset(),
+        clock_error_seconds: core.cluster_clock.as_ref().map_or(0, |clock| clock.error_ms() / 1_000),
+        clocks_disagree: core.cluster_clock.as_ref().is_some_and(|clock| clock.trust() == Trust::Disputed),
+        disk_problem: writer.replicas.fitness.problem(),
+    })
 }
 
 pub(super) fn write_replication(core: &Core, page: &mut Page) {
-    if core.meta.config().replication.is_enabled() {
-        gauges(core).into_iter().for_each(|(_, name, help, value)| page.gauge(name, help, value as f64));
+    let Some(facts) = replication_facts(core) else { return };
+    let gauges = [
+        ("rocketmq_broker_id", "0 for the master, -1 without a role", facts.broker_id),
+        ("rocketmq_master_epoch", "Increases with each election", facts.master_epoch),
+        ("rocketmq_in_sync_replicas", "The master and its connected in-sync slaves", facts.in_sync_replicas),
+        ("rocketmq_replication_lag_bytes", "Lag of this slave, or of the slowest one", facts.replication_lag_bytes),
+        (
+            "rocketmq_replication_lag_seconds",
+            "How long ago this slave last had all that its master had",
+            facts.replication_lag_seconds,
+        ),
+        ("rocketmq_confirm_offset", "Commit log offset up to which consumers can read", facts.confirm_offset),
+        (
+            "rocketmq_clock_error_seconds",
+            "How far this machine's clock is ahead of the time that the replicas agree on",
+            facts.clock_error_seconds,
+        ),
+    ];
+    for (name, help, value) in gauges {
+        page.gauge(name, help, value as f64);
     }
 }

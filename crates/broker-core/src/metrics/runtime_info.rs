@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rocketmq_codec::{Refusal, VERSION};
+use serde::Serialize;
+use serde_json::Value;
 
-use super::backup_age::backup_overdue_ms;
+use super::own_facts::own_facts;
 use super::replication::replication_facts;
-use super::schedules::schedule_facts;
-use super::sends::send_facts;
 use crate::context::Core;
-use crate::meta::retention::ignored_attribute;
 use crate::names;
 use crate::stats::history::Totals;
 
@@ -21,27 +20,10 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     let mut table = store_facts(core)?;
     table.extend(counted_facts(core));
     table.extend(timer_facts(core)?);
-    table.extend(replication_facts(core));
-    table.extend(send_facts(core));
-    table.extend(retention_facts(core));
-    table.extend(schedule_facts(core));
-    let dropped = core.stats.health.dropped();
-    let services = core.stats.health.services().into_iter();
-    let stalled: Vec<_> = services.filter_map(|(service, stall)| Some(format!("{service}: {}", stall?))).collect();
-    let (damage, (repairs, last_damage)) = (core.store.damage_counts(), core.stats.health.repairs());
+    table.extend(as_texts(&own_facts(core)));
+    table.extend(replication_facts(core).iter().flat_map(as_texts));
     let facts = [
-        ("damagedPlaces", (damage.waiting + damage.lost).to_string()),
-        ("repairedPlaces", repairs.to_string()),
-        ("lastDamage", last_damage),
-        ("droppedMessages", dropped.counts.values().sum::<u64>().to_string()),
-        ("lastDropReason", dropped.last_reason),
-        ("stalledServices", stalled.join("; ")),
-        ("authenticationEnabled", core.meta.config().security.acl.authentication_enabled.to_string()),
-        ("tlsMode", core.meta.config().security.tls.mode.name().to_owned()),
-        ("bindAddress", core.meta.config().bind_address.to_string()),
-        ("memoryBytes", rocketmq_env::memory_bytes().unwrap_or(0).to_string()),
         ("brokerActive", "true".to_owned()),
-        ("packageVersion", env!("CARGO_PKG_VERSION").to_owned()),
         ("brokerVersionDesc", "V5_5_0".to_owned()),
         ("brokerVersion", VERSION.to_string()),
         ("bootTimestamp", core.started_ms.to_string()),
@@ -52,18 +34,6 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         ("remainTransientStoreBufferNumbs", i32::MAX.to_string()),
     ];
     table.extend(facts.map(|(key, value)| (key.to_owned(), value)));
-    if let Some(address) = &core.meta.advertised().outside_address {
-        table.insert("outsideAddress".to_owned(), address.clone());
-    }
-    table.insert("lastBackupTimestamp".to_owned(), core.meta.last_backup.lock().time_ms.unwrap_or(0).to_string());
-    table.insert("backupOverdueMillis".to_owned(), backup_overdue_ms(core).to_string());
-    if core.meta.config().has_neighbors() {
-        table.insert("replicaGroups".to_owned(), core.meta.config().placement.groups.join(";"));
-    }
-    let node_users = node_users(core);
-    if !node_users.is_empty() {
-        table.insert("nodeUsers".to_owned(), serde_json::Value::from(node_users).to_string());
-    }
     // Event loops serve requests directly, with no thread pool queue.
     for pool in ["send", "pull", "litePull", "query", "ack"] {
         for fact in ["Size", "Capacity", "HeadWaitTimeMills"] {
@@ -76,32 +46,15 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     Ok(table)
 }
 
-/// The names with which the nodes sign, which `describe` leaves out. That of the first administrator may be a stored
-/// account.
-fn node_users(core: &Core) -> Vec<String> {
-    let config = core.meta.config();
-    let acl = &config.security.acl;
-    let Some(signing) = &acl.inner_credentials else { return Vec::new() };
-    let administrator = acl.init_user.as_ref().map(|user| &user.access_key);
-    let pairs = std::iter::once(signing).chain(signing.also_accept.as_deref());
-    pairs.map(|pair| &pair.access_key).filter(|name| Some(*name) != administrator).cloned().collect()
-}
-
-/// What retention has removed early, and the topics whose attributes it ignores.
-fn retention_facts(core: &Core) -> [(String, String); 3] {
-    const SHOWN: usize = 10;
-    let (removed, reason) = core.stats.health.removed();
-    let topics = core.meta.topics.all();
-    let ignored =
-        topics.iter().filter_map(|topic| Some(format!("{} ({})", topic.name(), ignored_attribute(topic.config())?)));
-    let mut ignored: Vec<_> = ignored.collect();
-    ignored.sort_unstable();
-    if ignored.len() > SHOWN {
-        let more = ignored.split_off(SHOWN).len();
-        ignored.push(format!("and {more} more"));
-    }
-    [("removedMessages", removed.to_string()), ("lastRemovalReason", reason), ("ignoredRetention", ignored.join(", "))]
-        .map(|(key, value)| (key.to_owned(), value))
+/// The members of a struct as entries of the table. A member that is `None` has no entry.
+pub fn as_texts<T: Serialize>(facts: &T) -> Vec<(String, String)> {
+    let Ok(Value::Object(members)) = serde_json::to_value(facts) else { unreachable!("facts are plain structs") };
+    let entry = |(key, value)| match value {
+        Value::Null => None,
+        Value::String(text) => Some((key, text)),
+        other => Some((key, other.to_string())),
+    };
+    members.into_iter().filter_map(entry).collect()
 }
 
 /// File and disk statistics of the store.
@@ -150,8 +103,6 @@ fn counted_facts(core: &Core) -> impl Iterator<Item = (String, String)> {
         ("msgPutTotalYesterdayMorning", mornings.yesterday.user_messages_put.to_string()),
         ("msgPutTotalTodayMorning", mornings.today.user_messages_put.to_string()),
         ("msgPutTotalTodayNow", now.user_messages_put.to_string()),
-        // Not Apache's.
-        ("failurePutTotal", core.stats.failures_put().to_string()),
         ("msgGetTotalYesterdayMorning", mornings.yesterday.user_messages_got.to_string()),
         ("msgGetTotalTodayMorning", mornings.today.user_messages_got.to_string()),
         ("msgGetTotalTodayNow", now.user_messages_got.to_string()),

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_codec::Refusal;
 use serde::Serialize;
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::meta::schedules::progress::Fired;
@@ -11,11 +12,8 @@ use crate::meta::schedules::{CatchUp, Template, Timing};
 use crate::services::scheduler::Plan;
 use crate::stats::page::{Kind, Page};
 
-/// How many blocked schedules the runtime info names.
-const NAMED: usize = 3;
-
 /// A schedule as administrators see it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleView {
     name: String,
@@ -68,17 +66,9 @@ pub fn list(core: &Core) -> Result<Vec<ScheduleView>, Refusal> {
 }
 
 /// Name and problem of each schedule that cannot fire. A slave has none, and the service reports a log that cannot be read.
-fn blocked(core: &Core) -> Vec<String> {
+pub(super) fn blocked_schedules(core: &Core) -> Vec<String> {
     let (Ok(plans), now_ms) = (core.scheduler.lock(&core.writer), core.clock.now_ms()) else { return Vec::new() };
     plans.iter().filter_map(|(name, plan)| Some(format!("{name} ({})", plan.problem(&core.meta, now_ms)?))).collect()
-}
-
-pub(super) fn schedule_facts(core: &Core) -> [(String, String); 2] {
-    let blocked = blocked(core);
-    [
-        ("blockedSchedules".to_owned(), blocked.len().to_string()),
-        ("blockedScheduleCauses".to_owned(), blocked[..blocked.len().min(NAMED)].join(", ")),
-    ]
 }
 
 pub(super) fn write_schedules(core: &Core, page: &mut Page) {
@@ -89,5 +79,5 @@ pub(super) fn write_schedules(core: &Core, page: &mut Page) {
     for (name, help, total) in totals {
         page.metric(name, Kind::Counter, help).add(&[], total.load(Ordering::Relaxed) as f64);
     }
-    page.gauge("rocketmq_schedules_blocked", "Schedules that cannot fire", blocked(core).len() as f64);
+    page.gauge("rocketmq_schedules_blocked", "Schedules that cannot fire", blocked_schedules(core).len() as f64);
 }

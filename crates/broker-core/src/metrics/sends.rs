@@ -40,12 +40,6 @@ pub(super) fn send_obstacle(core: &Core) -> Option<(&'static str, String)> {
     Some((TOO_FEW_REPLICAS, refusal.remark.to_string()))
 }
 
-/// Both values are empty while sends are acknowledged.
-pub(super) fn send_facts(core: &Core) -> [(String, String); 2] {
-    let (kind, description) = send_obstacle(core).unwrap_or_default();
-    [("sendObstacle".to_owned(), kind.to_owned()), ("sendObstacleDescription".to_owned(), description)]
-}
-
 pub(super) fn write_sends(core: &Core, page: &mut Page) {
     let obstacle = send_obstacle(core).map(|(kind, _)| kind);
     page.gauge("rocketmq_accepts_sends", "1 while a send would be acknowledged", obstacle.is_none());

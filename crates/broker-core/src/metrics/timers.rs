@@ -2,6 +2,7 @@
 
 use rocketmq_codec::Refusal;
 use serde::Serialize;
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::limits;
@@ -11,7 +12,7 @@ use crate::services::timer::Timers;
 const MAX_COUNT: usize = 1_000;
 
 /// The positions of timer messages, by due time. It has nothing of their content, which needs further permissions.
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct NextTimers {
     timers: Vec<NextTimer>,
@@ -19,7 +20,7 @@ pub struct NextTimers {
     is_partial: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 struct NextTimer {
     queue_offset: i64,

@@ -5,6 +5,7 @@ use std::fmt;
 
 use rocketmq_codec::excerpt;
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use crate::names;
 
@@ -15,8 +16,9 @@ const UNLIMITED: i64 = -1;
 const MAX_USER_NAME_BYTES: usize = 255;
 
 /// Whom a quota is for. Its text is `Default`, `User:name` or `Topic:name`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
 #[serde(into = "String", try_from = "String")]
+#[ts(type = "string")]
 pub enum Subject {
     /// Each user, for the limits that its own quota does not have.
     Default,
@@ -56,7 +58,7 @@ impl TryFrom<String> for Subject {
 }
 
 /// One figure of a quota. The names are those of the TypeScript API.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub enum Limit {
     /// Messages that are sent.
@@ -119,7 +121,7 @@ impl Limit {
 }
 
 /// What a topic does at its [`Limit::MaxBytes`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub enum WhenFull {
     /// It refuses sends.
@@ -130,7 +132,7 @@ pub enum WhenFull {
 }
 
 /// The limits of one subject.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Quota {
     pub(crate) limits: BTreeMap<Limit, i64>,
@@ -138,8 +140,9 @@ pub struct Quota {
 }
 
 /// Changes the limits that it names. `None` removes one.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, TS)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+#[ts(optional_fields = nullable)]
 pub struct QuotaChange {
     limits: BTreeMap<Limit, Option<i64>>,
     when_full: Option<WhenFull>,

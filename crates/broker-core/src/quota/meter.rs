@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::debts::{Debtor, Debts};
 
@@ -74,7 +75,7 @@ impl State {
 }
 
 /// What a meter shows.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Reading {
     pub(crate) used: u64,

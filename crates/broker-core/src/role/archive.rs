@@ -3,6 +3,7 @@
 use rocketmq_codec::Refusal;
 use rocketmq_store::{ObjectName, StoreError};
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::derived::{DerivedState, Occasion};
@@ -52,7 +53,7 @@ impl DerivedState for Archive {
 }
 
 /// What a slave asks for.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub enum ArchiveRequest {
     /// An [`ArchivePage`] of the log files that start from the first position on, and before the second.
@@ -64,7 +65,7 @@ pub enum ArchiveRequest {
 }
 
 /// The objects of some whole log files.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchivePage {
     /// Oldest first; empty after the last page.

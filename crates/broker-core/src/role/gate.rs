@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use rocketmq_codec::operation::Operation;
 use rocketmq_log::with_causes;
 
 use super::driver::Driver;
@@ -28,8 +29,8 @@ pub enum Verdict {
     Open,
     /// Go on copying without a report.
     Closed,
-    /// Get this part of request 906, and pass it to [`Gate::receive`].
-    Fetch(&'static str),
+    /// Get a snapshot with this operation, and pass it to [`Gate::receive`].
+    Fetch(Operation),
 }
 
 /// The gate of one link.
@@ -38,8 +39,8 @@ pub struct Gate<'a> {
     has_snapshots: bool,
     /// Where the master's log ended when the link opened, if that is known.
     master_end: Option<i64>,
-    /// The snapshots that wait for the log, by part.
-    pending: BTreeMap<&'static str, (Reach, Install<'a>)>,
+    /// The snapshots that wait for the log.
+    pending: BTreeMap<Operation, (Reach, Install<'a>)>,
 }
 
 impl<'a> Gate<'a> {
@@ -74,7 +75,7 @@ impl<'a> Gate<'a> {
                 Verdict::Open => {}
                 // The other states are still asked, so that their snapshots are fetched and installed meanwhile.
                 Verdict::Closed => verdict = Verdict::Closed,
-                Verdict::Fetch(part) => return Ok(Verdict::Fetch(part)),
+                Verdict::Fetch(snapshot) => return Ok(Verdict::Fetch(snapshot)),
             }
         }
         Ok(verdict)
@@ -82,8 +83,8 @@ impl<'a> Gate<'a> {
 
     /// The verdict of one state, for a log that ends at `end`.
     fn verdict_of(&mut self, listed: &Listed, state: &dyn DerivedState, end: i64) -> Attempt<Verdict> {
-        if let Some(part) = listed.part
-            && let Some((reach, install)) = self.pending.remove(part)
+        if let Some(snapshot) = listed.snapshot
+            && let Some((reach, install)) = self.pending.remove(&snapshot)
         {
             if reach.to <= end {
                 self.driver.install(install)?;
@@ -91,15 +92,15 @@ impl<'a> Gate<'a> {
             }
             // The master admits no slave whose log ends before the confirm offset, so until then a report is harmless.
             let could_join = end >= reach.confirmed;
-            self.pending.insert(part, (reach, install));
+            self.pending.insert(snapshot, (reach, install));
             return Ok(if could_join { Verdict::Closed } else { Verdict::Open });
         }
         if state.is_complete(&self.driver.core.writer)? {
             return Ok(Verdict::Open);
         }
-        let Some(part) = listed.part else { return Ok(Verdict::Closed) };
+        let Some(snapshot) = listed.snapshot else { return Ok(Verdict::Closed) };
         if self.has_snapshots {
-            return Ok(Verdict::Fetch(part));
+            return Ok(Verdict::Fetch(snapshot));
         }
         // A master that has no snapshots, such as Apache's, will never send this one. Waiting for it would keep the
         // slave out of the in-sync set for ever.
@@ -107,8 +108,8 @@ impl<'a> Gate<'a> {
     }
 
     /// Takes the snapshot that [`Verdict::Fetch`] has asked for.
-    pub fn receive(&mut self, part: &'static str, bytes: &[u8]) -> std::io::Result<()> {
-        self.pending.insert(part, owner_of(&self.driver.core, part)?.read_snapshot(bytes)?);
+    pub fn receive(&mut self, snapshot: Operation, bytes: &[u8]) -> std::io::Result<()> {
+        self.pending.insert(snapshot, owner_of(&self.driver.core, snapshot)?.read_snapshot(bytes)?);
         Ok(())
     }
 }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rocketmq_codec::body::{SubscriptionGroupWrapper, TopicConfig, TopicQueueMappingDetail};
+use rocketmq_codec::operation::Operation;
 use rocketmq_store::StoreError;
 use serde::{Deserialize, Serialize};
 
 use super::expiry;
-use super::states::{STATES, owner_of, states};
+use super::states::{owner_of, states};
 use crate::context::Core;
 use crate::meta::creators::CreatorTable;
 use crate::meta::progress::{Digests, Progress};
@@ -16,32 +17,29 @@ use crate::meta::request_modes::RequestModeFile;
 use crate::meta::schedules::ScheduleTable;
 use crate::meta::versions::{Item, Version};
 
-/// Whether [`build`] knows this part of request 906.
-pub fn is_part(part: &str) -> bool {
-    matches!(part, "tables" | "progress" | "progressAndQueues") || STATES.iter().any(|state| state.part == Some(part))
+/// The [`Tables`] for the slave on this connection. Blocks.
+pub fn of_tables(core: &Core, connection: u64) -> std::io::Result<Vec<u8>> {
+    // Every later change is in the log. Under a controller, the role alone decides that.
+    if !core.config().replication.controller_mode {
+        core.meta.journal.add_follower(connection);
+        core.meta.checkpoint.note_slave();
+    }
+    let tables = Tables { log_id: Some(core.meta.checkpoint.name_log()), ..Tables::of(core) };
+    Ok(serde_json::to_vec(&tables)?)
 }
 
-/// A part for the slave on this connection, whose request had this body. Blocks.
-pub fn build(core: &Core, part: &str, connection: u64, body: &[u8]) -> std::io::Result<Vec<u8>> {
+/// The [`Progress`] for a slave, which has sent the digests of its own or nothing. Blocks.
+pub fn of_progress(core: &Core, with_queue_ends: bool, digests: &[u8]) -> std::io::Result<Vec<u8>> {
+    // On an idle link these requests are the most frequent contact.
+    core.writer.replicas.note_contact();
+    let known = if digests.is_empty() { Digests::new() } else { serde_json::from_slice(digests)? };
+    Ok(serde_json::to_vec(&progress(core, with_queue_ends, &known))?)
+}
+
+/// The snapshot of a [state](super::states). Blocks.
+pub fn of_state(core: &Core, snapshot: Operation) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    match part {
-        "tables" => {
-            // Every later change is in the log. Under a controller, the role alone decides that.
-            if !core.config().replication.controller_mode {
-                core.meta.journal.add_follower(connection);
-                core.meta.checkpoint.note_slave();
-            }
-            let tables = Tables { log_id: Some(core.meta.checkpoint.name_log()), ..Tables::of(core) };
-            serde_json::to_writer(&mut bytes, &tables)?;
-        }
-        "progress" | "progressAndQueues" => {
-            // On an idle link these requests are the most frequent contact.
-            core.writer.replicas.note_contact();
-            let known = if body.is_empty() { Digests::new() } else { serde_json::from_slice(body)? };
-            serde_json::to_writer(&mut bytes, &progress(core, part != "progress", &known))?;
-        }
-        _ => _ = owner_of(core, part)?.write(&mut bytes)?,
-    }
+    owner_of(core, snapshot)?.write(&mut bytes)?;
     Ok(bytes)
 }
 

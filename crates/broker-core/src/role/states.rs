@@ -1,5 +1,7 @@
 //! The one list of the states that follow from the commit log.
 
+use rocketmq_codec::operation::Operation;
+
 use super::archive::Archive;
 use super::tables::{self, ChangeLog};
 use crate::context::Core;
@@ -11,9 +13,6 @@ use crate::services::timer;
 use crate::services::transaction_check::Transactions;
 use crate::{deduplication, lite};
 
-/// The part with the snapshot of the lite topics.
-pub(crate) const LITE_PART: &str = "liteTopics";
-
 /// A state with its files, whose paths are relative to the store's root.
 pub struct Listed {
     /// Also that of its service, if the driver runs one for it.
@@ -22,8 +21,8 @@ pub struct Listed {
     pub checkpoints: &'static [&'static str],
     /// The directory of an index that log and archive restore.
     pub index: Option<&'static str>,
-    /// The part of request 906 with its snapshot.
-    pub part: Option<&'static str>,
+    /// The operation with which a slave gets its snapshot.
+    pub snapshot: Option<Operation>,
     pub(crate) of: Find,
 }
 
@@ -46,13 +45,13 @@ pub static STATES: [Listed; 9] = [
     },
     Listed {
         index: Some(lite::INDEX),
-        part: Some(LITE_PART),
+        snapshot: Some(Operation::CopyLiteTopics),
         ..state("lite index", &[lite::FILE], |core| Some(&*core.writer.lite))
     },
 ];
 
 const fn state(name: &'static str, checkpoints: &'static [&'static str], of: Find) -> Listed {
-    Listed { name, checkpoints, index: None, part: None, of }
+    Listed { name, checkpoints, index: None, snapshot: None, of }
 }
 
 /// Those that a broker has.
@@ -60,8 +59,9 @@ pub(crate) fn states(core: &Core) -> impl Iterator<Item = (&'static Listed, &dyn
     STATES.iter().filter_map(|listed| Some((listed, (listed.of)(core)?)))
 }
 
-/// The state whose snapshot a part is.
-pub(crate) fn owner_of<'a>(core: &'a Core, part: &str) -> std::io::Result<&'a dyn Follower> {
-    let owner = states(core).find(|(listed, _)| listed.part == Some(part)).and_then(|(_, state)| state.follower());
-    owner.ok_or_else(|| std::io::Error::other(format!("this broker has no snapshot {part}")))
+/// The state whose snapshot an operation copies.
+pub(crate) fn owner_of(core: &Core, snapshot: Operation) -> std::io::Result<&dyn Follower> {
+    let owner = states(core).find(|(listed, _)| listed.snapshot == Some(snapshot));
+    let follower = owner.and_then(|(_, state)| state.follower());
+    follower.ok_or_else(|| std::io::Error::other(format!("this broker has no snapshot {}", snapshot.name())))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::config::BrokerRole;
 use rocketmq_broker_core::role::repair::{RepairRequest, Wanted};
+use rocketmq_codec::operation::Operation;
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
 use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
@@ -72,8 +73,8 @@ impl<'n> Peers<'n> {
         let meta = &self.node.core.meta;
         let (broker_name, cluster_id) = (meta.config().broker_name.clone(), meta.cluster_id.lock().clone());
         let body = serde_json::to_vec(&RepairRequest { broker_name, cluster_id, wanted })?;
-        let fields = Fields(&[("part", "repair")]);
-        let response = self.client.invoke(address, EXCHANGE_BROKER_HA_INFO, &fields, &body, TIMEOUT).await?;
+        let fields = Operation::CopyForRepair.fields(&[]);
+        let response = self.client.invoke(address, EXCHANGE_BROKER_HA_INFO, &Fields(&fields), &body, TIMEOUT).await?;
         match response.code {
             response_code::REQUEST_CODE_NOT_SUPPORTED => Ok(Vec::new()),
             _ => Ok(successful(EXCHANGE_BROKER_HA_INFO, response)?.body),

@@ -11,13 +11,16 @@ use rocketmq_broker_core::quota::{Quota, Subject};
 use rocketmq_codec::{Command, Refusal, excerpt, response_code};
 use rocketmq_remoting::reply::{Handled, Written, field, json_body, succeed_with_json};
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::change_report::respond_with_report;
 use super::context::{Call, Front};
 use super::keeper_relay::pass_on;
 
-#[derive(Serialize)]
-struct Found {
+/// The quotas that are set, and their use on this broker.
+#[derive(Serialize, TS)]
+pub struct Quotas {
+    #[ts(as = "BTreeMap<String, Quota>")]
     quotas: BTreeMap<Subject, Quota>,
     usage: Vec<Usage>,
 }
@@ -93,5 +96,5 @@ fn why_unused(front: &Front, subject: &Subject) -> Option<&'static str> {
 pub(super) fn get_quotas(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
     let mut usage = quotas::usage(core);
     usage.retain(|usage| why_unused(front, &usage.subject).is_none());
-    succeed_with_json(request, out, &Found { quotas: quotas::all(core), usage })
+    succeed_with_json(request, out, &Quotas { quotas: quotas::all(core), usage })
 }

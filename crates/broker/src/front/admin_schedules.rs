@@ -4,13 +4,14 @@ use rocketmq_broker_core::{metrics, ops};
 use rocketmq_codec::Refusal;
 use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_json};
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::context::Call;
 use super::deferred::respond_when_written;
 
 /// The response to both queries.
-#[derive(Serialize)]
-struct Found {
+#[derive(Serialize, TS)]
+pub struct Schedules {
     schedules: Vec<metrics::schedules::ScheduleView>,
 }
 
@@ -22,11 +23,11 @@ pub(super) fn set_schedule(Call { core, connection, request, .. }: Call<'_>) -> 
 
 pub(super) fn get_schedule(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let schedules = metrics::schedules::get(core, field(request, "name")?)?.into_iter().collect();
-    succeed_with_json(request, out, &Found { schedules })
+    succeed_with_json(request, out, &Schedules { schedules })
 }
 
 pub(super) fn list_schedules(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    succeed_with_json(request, out, &Found { schedules: metrics::schedules::list(core)? })
+    succeed_with_json(request, out, &Schedules { schedules: metrics::schedules::list(core)? })
 }
 
 pub(super) fn pause_schedule(Call { core, connection, request, .. }: Call<'_>) -> Handled {

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use rocketmq_broker_core::metrics::lookup::stats_data;
-use rocketmq_broker_core::metrics::runtime_info::runtime_info;
+use rocketmq_broker_core::metrics::runtime_info::{as_texts, runtime_info};
 use rocketmq_broker_core::metrics::{clients, consume_stats, queues, tables, timers};
 use rocketmq_broker_core::ops::admin::cluster::check_protected;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::KVTable;
 use rocketmq_codec::excerpt;
+use rocketmq_codec::level::Level;
 use rocketmq_remoting::reply::{Handled, field, succeed_empty, succeed_with_json};
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::context::Call;
 
@@ -67,17 +69,41 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
     succeed_with_json(request, out, &GroupList { group_list })
 }
 
+/// The entries of the runtime info that are about the broker's node.
+#[derive(Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+#[ts(optional_fields)]
+pub struct NodeFacts {
+    #[ts(type = "number")]
+    protocol_level: Level,
+    /// The replica group whose users, quotas and settings the node has.
+    state_keeper: String,
+    /// What the cluster demands of clients, such as `users,tls`.
+    cluster_checks: String,
+    /// What this node demands of them.
+    own_checks: String,
+    /// Why the node serves nobody, if it checks less than its cluster.
+    kept_out: Option<String>,
+    /// The certificate that expires first.
+    certificate_file: Option<String>,
+    certificate_expiry_timestamp: Option<i64>,
+}
+
 pub(super) fn get_broker_runtime_info(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
+    let (cluster_checks, own_checks) = front.state.demanded_checks();
+    let first_expiry = front.certificates.expiries().into_iter().min_by_key(|(_, seconds)| *seconds);
+    let (certificate_file, expiry_seconds) = first_expiry.unzip();
+    let facts = NodeFacts {
+        protocol_level: Level::OWN,
+        state_keeper: front.state.keeper(),
+        cluster_checks: cluster_checks.to_string(),
+        own_checks: own_checks.to_string(),
+        kept_out: check_protected(core).err().map(|refusal| refusal.remark),
+        certificate_file,
+        certificate_expiry_timestamp: expiry_seconds.map(|seconds| seconds * 1_000),
+    };
     let mut table = runtime_info(core)?;
-    table.insert("stateKeeper".to_owned(), front.state.keeper());
-    table.extend(front.state.announcement().map(|(key, value)| (key.to_owned(), value)));
-    if let Err(refusal) = check_protected(core) {
-        table.insert("keptOut".to_owned(), refusal.remark);
-    }
-    if let Some((file, seconds)) = front.certificates.expiries().into_iter().min_by_key(|(_, seconds)| *seconds) {
-        table.insert("certificateFile".to_owned(), file);
-        table.insert("certificateExpiryTimestamp".to_owned(), (seconds * 1_000).to_string());
-    }
+    table.extend(as_texts(&facts));
     succeed_with_json(request, out, &KVTable { table })
 }
 

@@ -9,12 +9,12 @@ use rocketmq_codec::body::{AclInfo, UserInfo};
 use rocketmq_codec::{Cause, Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::change_report::respond_with_report;
 use super::context::Call;
 use super::keeper_relay::{BY_SUPER_USER, pass_on};
-use super::state_copies;
-use crate::cluster::state::{ClusterState, PART};
+use crate::cluster::state::ClusterState;
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
     apply(&call, Change::CreateUser(user_info(call.request)?))
@@ -50,14 +50,16 @@ pub(super) fn check_password(Call { front, request, out, user: caller, .. }: Cal
         .zip(password)
         .map_or(Ok(false), |(user, password)| user.has_password(&password, by_super_user))
         .map_err(|error| Refusal::new(response_code::NO_PERMISSION, error.to_string()))?;
-    succeed_with_json(request, out, &serde_json::json!({ "matches": matches }))
+    succeed_with_json(request, out, &PasswordCheck { matches })
 }
 
-pub(super) fn list_users(call: Call<'_>) -> Handled {
-    if call.request.ext.get(PART).is_some() {
-        return state_copies::serve(&call);
-    }
-    let Call { front, request, out, .. } = call;
+/// Whether a user has the password that the request has named.
+#[derive(Serialize, TS)]
+pub struct PasswordCheck {
+    matches: bool,
+}
+
+pub(super) fn list_users(Call { front, request, out, .. }: Call<'_>) -> Handled {
     let (users, filter) = (front.access.users(), request.ext.get("filter").unwrap_or_default());
     let found: Vec<_> = users.iter().filter(|user| user.name().contains(filter)).map(|user| user.info()).collect();
     succeed_with_json(request, out, &found)

@@ -1,40 +1,52 @@
-//! READ_BACKUP, which Apache's broker does not have.
+//! The operations with which a backup reads a master. Apache's broker has none.
 
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::backup::source::{self, LogRequest};
-use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::{Handled, field};
+use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
 use super::snapshots;
+use super::super_users::recipient_of_secrets;
 
-/// Responds with the `part` of a backup. That has every message, password and generated key, so no policy grants it.
-/// The last request has the part `complete`, and the time of the state as its body.
-pub(super) fn read_backup(call: Call<'_>) -> Handled {
-    let Call { front, core, connection, request, user, .. } = call;
-    let user = user.filter(|user| user.is_super());
-    if front.access.config().authentication_enabled && user.is_none() {
-        return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may take a backup"));
+pub(super) fn back_up_state(call: Call<'_>) -> Handled {
+    let Call { front, core, connection, request, .. } = call;
+    if request.ext.get("from") == Some("0") {
+        audit(&call, "state");
     }
-    if !core.is_master() {
-        return Err(core.not_master());
-    }
-    let part = field(request, "part")?;
-    if part == "users" || part == "keys" || part == "state" && request.ext.get("from") == Some("0") {
-        let caller = call.caller();
-        let text = format!("{caller} copied the {part} for a backup");
-        front.audit.record(AuditKind::Change, || caller.line(String::new(), text));
-    }
-    match (part, user) {
-        ("state", _) => front.snapshots.page(connection, request, call.out, || source::state(core)),
-        ("log", _) => snapshots::read_store(core, request, call.out, LogRequest::serve),
-        ("archive", _) => snapshots::read_store(core, request, call.out, ArchiveRequest::serve),
-        ("users", Some(user)) => front
-            .snapshots
-            .page(connection, request, call.out, || front.access.export_file(user).map_err(std::io::Error::other)),
-        ("keys", Some(user)) => front.snapshots.page(connection, request, call.out, || source::keys(core, user)),
-        ("complete", _) => snapshots::read_store(core, request, call.out, source::record),
-        _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
-    }
+    front.snapshots.page(connection, request, call.out, || source::state(core))
+}
+
+pub(super) fn back_up_log(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    snapshots::read_store(core, request, out, LogRequest::serve)
+}
+
+pub(super) fn back_up_users(call: Call<'_>) -> Handled {
+    let Call { front, connection, request, .. } = call;
+    let user = recipient_of_secrets(&call)?;
+    audit(&call, "users");
+    front
+        .snapshots
+        .page(connection, request, call.out, || front.access.export_file(user).map_err(std::io::Error::other))
+}
+
+pub(super) fn back_up_keys(call: Call<'_>) -> Handled {
+    let Call { front, core, connection, request, .. } = call;
+    let user = recipient_of_secrets(&call)?;
+    audit(&call, "keys");
+    front.snapshots.page(connection, request, call.out, || source::keys(core, user))
+}
+
+pub(super) fn complete_backup(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    snapshots::read_store(core, request, out, source::record)
+}
+
+pub(super) fn refuse_unknown_part(_: Call<'_>) -> Handled {
+    Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup"))
+}
+
+fn audit(call: &Call<'_>, copied: &str) {
+    let caller = call.caller();
+    let text = format!("{caller} copied the {copied} for a backup");
+    call.front.audit.record(AuditKind::Change, || caller.line(String::new(), text));
 }

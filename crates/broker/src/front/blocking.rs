@@ -106,7 +106,7 @@ fn serve(front: &Front, connection: &Arc<Connection>, session: &mut Session, fra
         let handled = respond(request, &mut responses, |out| {
             loop {
                 let call = Call { front, core, connection, session, request, out, user: None };
-                let admitted = admit(call, row_of(request.code).as_ref(), None);
+                let admitted = admit(call, row_of(request).as_ref(), None);
                 if let (Err(refusal), Some(first)) = (&admitted, session.blocked_entry) {
                     refuse_rest(core, request, first, refusal, out);
                     return Ok(());

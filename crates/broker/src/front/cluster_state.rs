@@ -4,35 +4,29 @@ use std::convert::identity;
 
 use rocketmq_auth::{AuditKind, Change};
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange};
-use rocketmq_codec::{Refusal, excerpt, response_code};
-use rocketmq_remoting::reply::{Handled, json_body};
+use rocketmq_codec::operation::USERS_OF;
+use rocketmq_codec::{Refusal, excerpt};
+use rocketmq_remoting::reply::{Handled, field, json_body};
 
 use super::admin_users;
 use super::change_report::respond_with_report;
 use super::context::Call;
 use super::deferred::respond_when_written;
-use super::keeper_relay::{is_by_super_user, pass_on};
-use crate::cluster::state::USERS_OF;
+use super::keeper_relay::pass_on;
+use super::super_users::may_change_cluster;
 
-/// With the field `username` it chooses the version of that user which the field `set` names.
+pub(super) fn choose_user(call: Call<'_>) -> Handled {
+    let username = field(call.request, "username")?.to_owned();
+    let set = call.request.ext.get("set").map(str::to_owned);
+    admin_users::apply(&call, Change::Choose { username, set })
+}
+
+/// Of the changes in the body, a policy can grant only those of settings.
 pub(super) fn change(call: Call<'_>) -> Handled {
     let Call { front, request, .. } = call;
-    let check_super_user = || match is_by_super_user(&call) {
-        true => Ok(()),
-        false => Err(Refusal::new(response_code::NO_PERMISSION, "this change of the cluster needs a super user")),
-    };
-    if let Some(username) = request.ext.get("username") {
-        check_super_user()?;
-        let set = request.ext.get("set").map(str::to_owned);
-        return admin_users::apply(&call, Change::Choose { username: username.to_owned(), set });
-    }
-    if let Some(set) = request.ext.get(USERS_OF) {
-        check_super_user()?;
-        return note_differences(&call, set);
-    }
     let change: ClusterChange = json_body(request)?;
     if !matches!(change, ClusterChange::Settings { .. }) {
-        check_super_user()?;
+        may_change_cluster(&call)?;
     }
     let caller = call.caller();
     let text = format!("{caller} changed the cluster's state: {}", excerpt(&String::from_utf8_lossy(request.body)));
@@ -48,12 +42,11 @@ pub(super) fn change(call: Call<'_>) -> Handled {
 }
 
 /// Takes a page of the users of a set that is about to join. Blocks.
-fn note_differences(call: &Call<'_>, set: &str) -> Handled {
-    let Call { front, connection, request, .. } = *call;
+pub(super) fn offer_users(Call { front, connection, request, .. }: Call<'_>) -> Handled {
     let first = front.state.first();
     if !front.state.is_keeper() {
         return Err(first.not_master());
     }
-    front.access.note_differences(set, request.body).map_err(Refusal::system_error)?;
+    front.access.note_differences(field(request, USERS_OF)?, request.body).map_err(Refusal::system_error)?;
     cluster::change(first, ClusterChange::Users, respond_when_written(connection, request))
 }

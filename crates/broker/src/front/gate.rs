@@ -112,6 +112,9 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
     if matches!(row.class, Class::Send | Class::Data) && call.core.is_stopping() {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }
+    if let Some(guard) = row.guard {
+        guard(&call)?;
+    }
     if !call.core.is_master() {
         if row.needs_master {
             return Err(call.core.not_master());

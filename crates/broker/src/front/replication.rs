@@ -10,6 +10,7 @@ use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::header::CLUSTER_ID_FIELD;
 use rocketmq_codec::level::{BelowFloor, FIELDS_FOR_LEVEL_6, LEVEL_FIELD};
+use rocketmq_codec::operation::{Operation, PART};
 use rocketmq_codec::{FrameWriter, Refusal, excerpt, json, response_code};
 use rocketmq_env::panics::FaultDomain;
 use rocketmq_remoting::reply::{
@@ -36,49 +37,19 @@ pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_empty(request, out)
 }
 
-/// Tells a slave where to connect, or with the field `part` gives it something that Apache's broker does not have.
-pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
-    let Call { front, core, connection, request, user, .. } = call;
-    let access = &front.access;
-    // These parts have the messages of all topics, so they take what copying the log does.
-    let may_copy_messages = || {
-        let is_listed = core.config().replication.lists(connection.peer().ip());
-        let may = !access.config().authentication_enabled || is_listed || user.is_some_and(|user| user.is_super());
-        may.then_some(()).ok_or_else(|| {
-            Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the archive or the log")
-        })
-    };
-    if request.ext.get("part") == Some("repair") {
-        may_copy_messages()?;
-        return snapshots::read_store(core, request, call.out, RepairRequest::serve);
+/// Tells Apache's slave where to connect.
+pub(super) fn exchange_broker_ha_info(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
+    // A slave that is too old gets this far if its master could not ask it for its release.
+    if let Some(part) = request.ext.get(PART) {
+        return Err(Refusal::system_error(format_args!("there is no part {}; {BelowFloor}", excerpt(part))));
     }
-    if request.ext.get("part") == Some("takeOver") {
-        return succeed_with_body(request, call.out, &take_over_of(front, core));
-    }
-    if !core.is_master() {
-        return Err(core.not_master());
-    }
-    match request.ext.get("part") {
-        None | Some("address") => describe_master(call),
-        Some(part) if snapshot::is_part(part) => {
-            let build = || snapshot::build(core, part, connection.id(), request.body);
-            front.snapshots.page(connection, request, call.out, build)
-        }
-        Some("archive") => {
-            may_copy_messages()?;
-            snapshots::read_store(core, request, call.out, ArchiveRequest::serve)
-        }
-        // A slave that is too old gets this far if its master could not ask it for its release.
-        Some(part) => Err(Refusal::system_error(format_args!("there is no part {}; {BelowFloor}", excerpt(part)))),
-    }
+    succeed(request, out, master_fields(front, core)?)
 }
 
-/// Responds with [`master_fields`], unless the request is from a slave that is too old.
-fn describe_master(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
-    let fields = master_fields(front, core)?;
-    let write = move |frame: &mut FrameWriter<'_>| fields.iter().for_each(|(key, value)| frame.ext_str(key, value));
-    // Apache's slave names no part.
-    if request.ext.get("part").is_none() || request.ext.get(LEVEL_FIELD).is_some() {
+/// Tells this project's slave where to connect, unless that is too old.
+pub(super) fn describe_master(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
+    let write = master_fields(front, core)?;
+    if request.ext.get(LEVEL_FIELD).is_some() {
         return succeed(request, out, write);
     }
     let id = field(request, "brokerId")?.parse().map_err(Refusal::system_error)?;
@@ -98,7 +69,7 @@ fn describe_master(Call { front, core, connection, request, out, .. }: Call<'_>)
 }
 
 /// Only the fields that start with `master` are Apache's.
-fn master_fields(front: &Front, core: &Core) -> Result<Vec<(&'static str, String)>, Refusal> {
+fn master_fields(front: &Front, core: &Core) -> Result<impl FnOnce(&mut FrameWriter<'_>) + use<>, Refusal> {
     let master = MasterInfo::of(core)?;
     let mut fields = vec![
         ("masterHaAddress", master.ha_address.to_owned()),
@@ -110,15 +81,40 @@ fn master_fields(front: &Front, core: &Core) -> Result<Vec<(&'static str, String
     fields.extend(master.cluster_id.map(|id| (CLUSTER_ID_FIELD, id)));
     fields.extend(front.state.announcement());
     fields.extend(FIELDS_FOR_LEVEL_6.map(|(key, value)| (key, value.to_owned())));
-    Ok(fields)
+    Ok(move |frame: &mut FrameWriter<'_>| fields.iter().for_each(|(key, value)| frame.ext_str(key, value)))
 }
 
-/// The latest take-over of this broker's log, or nothing.
-fn take_over_of(front: &Front, core: &Core) -> Vec<u8> {
+pub(super) fn copy_tables(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
+    front.snapshots.page(connection, request, out, || snapshot::of_tables(core, connection.id()))
+}
+
+pub(super) fn copy_progress(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
+    front.snapshots.page(connection, request, out, || snapshot::of_progress(core, false, request.body))
+}
+
+pub(super) fn copy_progress_and_queues(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
+    front.snapshots.page(connection, request, out, || snapshot::of_progress(core, true, request.body))
+}
+
+pub(super) fn copy_lite_topics(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
+    front.snapshots.page(connection, request, out, || snapshot::of_state(core, Operation::CopyLiteTopics))
+}
+
+pub(super) fn copy_archive(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    snapshots::read_store(core, request, out, ArchiveRequest::serve)
+}
+
+pub(super) fn copy_for_repair(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    snapshots::read_store(core, request, out, RepairRequest::serve)
+}
+
+/// Responds with the latest take-over of this broker's log, or with nothing.
+pub(super) fn get_take_over(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
     let name = &core.config().broker_name;
-    with_record(front.state.first(), |record| {
-        record.take_overs.iter().rfind(|each| each.broker_name == *name).map(json::to_vec_strict).unwrap_or_default()
-    })
+    let latest = with_record(front.state.first(), |record| {
+        record.take_overs.iter().rfind(|each| each.broker_name == *name).map(json::to_vec_strict)
+    });
+    succeed_with_body(request, out, &latest.unwrap_or_default())
 }
 
 pub(super) fn get_timer_check_point(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -37,7 +37,7 @@ impl Service for Front {
                 self.client_calls.answered(connection, request);
                 continue;
             }
-            let row = row_of(request.code);
+            let row = row_of(request);
             let is_send = row.as_ref().is_some_and(|row| row.class == Class::Send);
             // Any other request sees what was sent before it.
             if (!is_send || session.batch.is_full()) && !store_batch(self, connection, session, burst.reply) {

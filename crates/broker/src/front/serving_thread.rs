@@ -6,10 +6,7 @@ use rocketmq_broker_core::ops::backlog::{has_archive, is_archived_at, is_topic_a
 use rocketmq_broker_core::ops::lite::ack::is_lite_group;
 use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_broker_core::ops::send::recall::may_be_postponed;
-use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::Command;
-
-use crate::cluster::state::{PART, USERS_OF};
 
 /// The lane of a request, or `None` for its event loop.
 pub(super) type Place = fn(&Core, &Command<'_>) -> Option<Lane>;
@@ -22,6 +19,7 @@ pub(super) const QUERIES: Place = |_, _| Some(Lane::Queries);
 pub(super) const CHANGES: Place = |_, _| Some(Lane::Changes);
 pub(super) const USERS: Place = |_, _| Some(Lane::Users);
 pub(super) const COPIES: Place = |_, _| Some(Lane::Copies);
+pub(super) const REPLICATION: Place = |_, _| Some(Lane::Replication);
 
 /// It may read any topic.
 pub(super) fn by_archive(core: &Core, _: &Command<'_>) -> Option<Lane> {
@@ -67,23 +65,4 @@ pub(super) fn recall(core: &Core, _: &Command<'_>) -> Option<Lane> {
 
 pub(super) fn by_size(_: &Core, request: &Command<'_>) -> Option<Lane> {
     (request.body.len() > LARGE_BODY_BYTES).then_some(Lane::Messages)
-}
-
-/// The nodes' requests for the cluster's state share its code, and must not wait for queries.
-pub(super) fn user_list(_: &Core, request: &Command<'_>) -> Option<Lane> {
-    request.ext.get(PART).is_none().then_some(Lane::Queries)
-}
-
-pub(super) fn cluster_change(_: &Core, request: &Command<'_>) -> Option<Lane> {
-    let is_about_users = request.ext.get("username").is_some() || request.ext.get(USERS_OF).is_some();
-    Some(if is_about_users { Lane::Users } else { Lane::Changes })
-}
-
-/// The polls of all slaves must not wait for what a new one copies.
-pub(super) fn replica_part(_: &Core, request: &Command<'_>) -> Option<Lane> {
-    match request.ext.get("part")? {
-        "progress" => Some(Lane::Replication),
-        "repair" | "archive" => Some(Lane::Copies),
-        part => snapshot::is_part(part).then_some(Lane::Copies),
-    }
 }

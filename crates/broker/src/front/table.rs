@@ -1,9 +1,10 @@
-//! The request table: everything that the broker knows about a request code.
+//! The request table: everything that the broker knows about a request code or an operation.
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_codec::Command;
+use rocketmq_codec::operation::Operation;
 use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
@@ -13,13 +14,15 @@ use super::permission::{
     request_mode, scheduled_topic, subscriptions, topic_configs, unnamed_parent,
 };
 use super::serving_thread::{
-    BACKLOGS, CHANGES, COPIES, Place, QUERIES, USERS, by_archive, by_position, by_size, by_topic, cluster_change,
-    lag_query, recall, replica_part, reset, topic_query, user_list,
+    BACKLOGS, CHANGES, COPIES, Place, QUERIES, REPLICATION, USERS, by_archive, by_position, by_size, by_topic,
+    lag_query, recall, reset, topic_query,
 };
+use super::super_users::{Guard, may_back_up, may_change_cluster, may_copy_messages, may_copy_secrets};
 use super::{
     admin_groups, admin_offsets, admin_quotas, admin_retention, admin_schedules, admin_settings, admin_stats,
-    admin_topics, admin_users, call_consumer, clients, consume_stats, forward, lite, message_state, offsets, pop,
-    pop_ack, pull, query, query_assignment, query_queue, replication, reply_message, send,
+    admin_topics, admin_users, backup, call_consumer, clients, cluster_state, consume_stats, forward, lite,
+    message_state, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication, reply_message, send,
+    state_copies,
 };
 
 /// How the gate and the batching treat a request.
@@ -41,6 +44,8 @@ pub(super) struct Row {
     /// A user needs one of these on every resource of every target.
     actions: Actions,
     targets: &'static [Target],
+    /// Who may send it, beyond those permissions.
+    pub(super) guard: Option<Guard>,
     pub(super) handler: fn(Call<'_>) -> Handled,
     /// Whether a slave refuses it: it stores a message, or changes what the master's copy would overwrite.
     pub(super) needs_master: bool,
@@ -63,6 +68,7 @@ impl Row {
             class,
             actions,
             targets,
+            guard: None,
             handler,
             needs_master: class != Class::Control,
             needs_role: class == Class::Data,
@@ -75,6 +81,14 @@ impl Row {
 
     fn for_any_replica(self) -> Self {
         Self { needs_master: false, is_forwarded: false, ..self }
+    }
+
+    fn needing_master(self) -> Self {
+        Self { needs_master: true, ..self }
+    }
+
+    fn guarded(self, guard: Guard) -> Self {
+        Self { guard: Some(guard), ..self }
     }
 
     fn needing_role(self) -> Self {
@@ -130,8 +144,50 @@ const SCHEDULE: Target = Target::Each(scheduled_topic);
 const AWAITED: Target = Target::With(SUB.or(GET), &Target::Each(awaited_group));
 const UNNAMED_PARENT: Target = Target::With(SUB.or(GET), &Target::Each(unnamed_parent));
 
-/// The row of a request code. `scripts/request-codes.mjs` reads the codes from here.
-pub(super) fn row_of(code: i32) -> Option<Row> {
+/// The row of a request, unless the broker does not know it.
+pub(super) fn row_of(request: &Command<'_>) -> Option<Row> {
+    match Operation::of(request.code, |name| request.ext.get(name)) {
+        Some(operation) => Some(row_of_operation(operation)),
+        None => row_of_code(request.code),
+    }
+}
+
+fn row_of_operation(operation: Operation) -> Row {
+    use Operation::*;
+
+    let row = |actions, handler| Row::new(Class::Control, actions, &[Target::Cluster], handler);
+    let for_replica = |handler| row(UPDATE, handler).between_nodes();
+    let for_slave = |handler| for_replica(handler).needing_master();
+    let for_node = |handler| row(GET, handler).between_nodes();
+    let for_backup = |handler| row(UPDATE, handler).needing_master().on(COPIES);
+    match operation {
+        DescribeMaster => for_slave(replication::describe_master),
+        CopyTables => for_slave(replication::copy_tables).on(COPIES),
+        // The polls of all slaves must not wait for what a new one copies.
+        CopyProgress => for_slave(replication::copy_progress).on(REPLICATION),
+        CopyProgressAndQueues => for_slave(replication::copy_progress_and_queues).on(COPIES),
+        CopyLiteTopics => for_slave(replication::copy_lite_topics).on(COPIES),
+        CopyArchive => for_slave(replication::copy_archive).guarded(may_copy_messages).on(COPIES),
+        CopyForRepair => for_replica(replication::copy_for_repair).guarded(may_copy_messages).on(COPIES),
+        GetTakeOver => for_replica(replication::get_take_over),
+        // These may wait for other nodes, so each is a task that uses a lane for its slow steps.
+        GetStateDigests => for_node(state_copies::get_digests),
+        CopyUsers => for_node(state_copies::copy_users).guarded(may_copy_secrets),
+        CopySharedState => for_node(state_copies::copy_shared_state),
+        CompareState => for_node(state_copies::compare),
+        ChooseUser => row(UPDATE, cluster_state::choose_user).guarded(may_change_cluster).on(USERS),
+        OfferUsers => row(UPDATE, cluster_state::offer_users).guarded(may_change_cluster).on(USERS),
+        BackUpState => for_backup(backup::back_up_state).guarded(may_back_up),
+        BackUpLog => for_backup(backup::back_up_log).guarded(may_back_up),
+        BackUpArchive => for_backup(replication::copy_archive).guarded(may_back_up),
+        BackUpUsers => for_backup(backup::back_up_users).guarded(may_copy_secrets),
+        BackUpKeys => for_backup(backup::back_up_keys).guarded(may_copy_secrets),
+        CompleteBackup => for_backup(backup::complete_backup).guarded(may_back_up),
+    }
+}
+
+/// `scripts/protocol.mjs` reads the codes from here.
+fn row_of_code(code: i32) -> Option<Row> {
     use Class::{Change, Control, Data, Send};
     use Target::*;
     use rocketmq_codec::request_code::*;
@@ -288,7 +344,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         }
         RESUME_CHECK_HALF_MESSAGE => row(Change, UPDATE, &[RecordOf("msgId")], send::resume_check_half_message),
         UPDATE_BROKER_CONFIG => row(Change, UPDATE, &[Cluster], admin_settings::update_broker_config).for_any_replica(),
-        CHANGE_CLUSTER_STATE => row(Control, UPDATE, &[Cluster], super::cluster_state::change).on(cluster_change),
+        CHANGE_CLUSTER_STATE => row(Control, UPDATE, &[Cluster], cluster_state::change).on(CHANGES),
         GET_BROKER_CONFIG => row(Control, GET, &[Cluster], admin_settings::get_broker_config).before_cluster_state(),
         GET_BROKER_RUNTIME_INFO => {
             row(Control, GET, &[Cluster], admin_stats::get_broker_runtime_info).on(QUERIES).before_cluster_state()
@@ -298,10 +354,10 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Control, GET, &[Cluster], super::readiness::get_broker_readiness).before_cluster_state()
         }
         DRAIN_NODE => row(Control, UPDATE, &[Cluster], super::drain::drain_node),
+        READ_BACKUP => row(Control, UPDATE, &[Cluster], backup::refuse_unknown_part).guarded(may_back_up),
         CONTROLLER_SUPERSEDE => row(Control, UPDATE, &[Cluster], replication::supersede),
-        READ_BACKUP => row(Control, UPDATE, &[Cluster], super::backup::read_backup).on(COPIES),
         EXCHANGE_BROKER_HA_INFO => {
-            row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info).on(replica_part).between_nodes()
+            row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info).needing_master().between_nodes()
         }
         GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
         GET_BROKER_EPOCH_CACHE => {
@@ -337,7 +393,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         AUTH_DELETE_USER => row(Control, UPDATE, &[Cluster], admin_users::delete_user).on(USERS),
         CHECK_PASSWORD => row(Control, UPDATE, &[Cluster], admin_users::check_password),
         AUTH_GET_USER => row(Control, GET, &[Cluster], admin_users::get_user),
-        AUTH_LIST_USER => row(Control, GET, &[Cluster], admin_users::list_users).on(user_list).between_nodes(),
+        AUTH_LIST_USER => row(Control, GET, &[Cluster], admin_users::list_users).on(QUERIES),
         AUTH_CREATE_ACL | AUTH_UPDATE_ACL => row(Control, UPDATE, &[Cluster], admin_users::put_acl).on(USERS),
         AUTH_DELETE_ACL => row(Control, UPDATE, &[Cluster], admin_users::delete_acl).on(USERS),
         AUTH_GET_ACL => row(Control, GET, &[Cluster], admin_users::get_acl).on(QUERIES),

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
+use ts_rs::TS;
 
 use super::format::{Cluster, Greeting, Membership, Store};
 use super::joining::{Greetings, Reform, may_join};
@@ -15,12 +16,20 @@ pub(super) const MIN_PEERS: usize = 3;
 pub(super) const MAX_PEERS: usize = 15;
 
 /// The body of `CONTROLLER_CHANGE_PEERS`. Addresses are those of name servers.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum PeerChange {
+pub enum PeerChange {
+    /// A new peer.
     Add(String),
+    /// A peer that has stopped.
     Remove(String),
-    Move { from: String, to: String },
+    /// A peer that has stopped, and continues with its data elsewhere.
+    Move {
+        /// Its former address.
+        from: String,
+        /// Its new address.
+        to: String,
+    },
 }
 
 impl PeerChange {

@@ -10,6 +10,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
 use serde::Serialize;
 use tokio::time::sleep;
+use ts_rs::TS;
 
 use super::changing::{MAX_PEERS, MIN_PEERS, Objection, PeerChange, Planner};
 use super::convert::{Command, Convert, Types};
@@ -29,9 +30,9 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The body of the response to `CONTROLLER_CHANGE_PEERS`.
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ChangeStatus {
+pub struct ChangeStatus {
     /// `None` once the change is committed. Otherwise it has to be requested again.
     waiting_for: Option<String>,
 }

@@ -7,14 +7,14 @@ mod explorer;
 mod file;
 pub(crate) mod format;
 mod joining;
-mod members;
+pub(crate) mod members;
 pub(crate) mod network;
 mod receive;
 pub(crate) mod recovery;
 mod roster;
 pub(crate) mod runtime;
 mod start;
-mod status;
+pub(crate) mod status;
 pub(crate) mod storage;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use ts_rs::TS;
 
 use super::Consensus;
 use super::format::Store;
@@ -19,17 +20,18 @@ use crate::state::Group;
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The body of `CONTROLLER_RECOVER`.
-#[derive(Deserialize)]
+#[derive(Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct RecoveryRequest {
+#[ts(optional_fields)]
+pub struct RecoveryRequest {
     /// The cluster that the operator has agreed to give up. Without it, nothing is changed.
     cluster_id: Option<String>,
 }
 
 /// The body of the response. It describes the state before the recovery, which may be outdated.
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct RecoveryStatus {
+pub struct RecoveryStatus {
     cluster_id: String,
     /// The other peers, which must run with empty directories.
     lost_peers: Vec<String>,
@@ -41,8 +43,9 @@ pub(crate) struct RecoveryStatus {
     waiting_for: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase")]
+#[ts(rename = "SurvivingGroup")]
 struct GroupStatus {
     broker_name: String,
     master_epoch: i32,
@@ -52,7 +55,7 @@ struct GroupStatus {
     replicas: Vec<ReplicaStatus>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 struct OtherGroup {
     broker_name: String,
@@ -60,7 +63,7 @@ struct OtherGroup {
     replicas: Vec<ReplicaStatus>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 struct ReplicaStatus {
     id: i64,
     address: String,

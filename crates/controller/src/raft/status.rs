@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use openraft::ServerState;
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::Consensus;
 use super::format::{NodeId, Store};
@@ -11,9 +12,10 @@ use super::start::RECOVERY;
 use crate::state::Group;
 
 /// The body of the response to `CONTROLLER_GET_STATUS`.
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Status {
+#[ts(rename = "ControllerReport")]
+pub struct Status {
     cluster_id: Option<String>,
     /// Its position in `peers`, if it is among them.
     index: Option<usize>,
@@ -31,7 +33,7 @@ pub(crate) struct Status {
     replicas: BTreeMap<String, Vec<String>>,
     /// Whether `peers` is from the log.
     has_changed_peers: bool,
-    state: &'static str,
+    state: RaftState,
     leader: Option<String>,
     has_quorum: bool,
     /// The cause, and what the operator can do.
@@ -42,8 +44,20 @@ pub(crate) struct Status {
 
 impl Status {
     pub(crate) fn votes(&self) -> bool {
-        self.has_quorum && matches!(self.state, "leader" | "follower")
+        self.has_quorum && matches!(self.state, RaftState::Leader | RaftState::Follower)
     }
+}
+
+#[derive(Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+enum RaftState {
+    Leader,
+    Follower,
+    /// It has no vote yet.
+    Learner,
+    /// It has not started its Raft.
+    Waiting,
+    Failed,
 }
 
 impl Consensus {
@@ -52,17 +66,17 @@ impl Consensus {
         let stopped = metrics.as_ref().and_then(|metrics| metrics.running_state.as_ref().err());
         let stopped = stopped.map(|cause| format!("the controller has stopped; restart this node: {cause}"));
         let (state, problem) = match (stopped.or_else(|| self.storage.failure()), &metrics) {
-            (Some(failure), _) => ("failed", Some(failure)),
-            (None, None) => ("waiting", self.waiting.borrow().clone()),
+            (Some(failure), _) => (RaftState::Failed, Some(failure)),
+            (None, None) => (RaftState::Waiting, self.waiting.borrow().clone()),
             (None, Some(metrics)) => {
                 // The leader has not finished a change while the committed membership is a joint one.
                 let configs = metrics.committed_membership_config.membership().get_joint_config();
                 let is_behind = self.storage.log.get().floor > self.storage.log.get().last_id();
                 let state = match metrics.state {
-                    ServerState::Leader => "leader",
-                    ServerState::Learner => "learner",
-                    _ if is_behind || configs.iter().any(|voters| !voters.contains(&metrics.id)) => "learner",
-                    _ => "follower",
+                    ServerState::Leader => RaftState::Leader,
+                    ServerState::Learner => RaftState::Learner,
+                    _ if is_behind || configs.iter().any(|voters| !voters.contains(&metrics.id)) => RaftState::Learner,
+                    _ => RaftState::Follower,
                 };
                 (state, (!has_quorum).then(|| self.explain_lost_quorum()))
             }

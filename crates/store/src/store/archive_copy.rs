@@ -4,13 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use super::MessageStore;
 use crate::StoreError;
 use crate::archive::{Description, Draft, Object};
 
 /// Names an object of one replica's archive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectName {
     /// Whose records it has.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use super::journal::{Journal, Key};
 use crate::error::BrokerError;
@@ -17,7 +18,7 @@ use crate::persist::{Table, Written};
 pub use timing::Timing;
 
 /// What is sent when several times are due at once.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub enum CatchUp {
     /// One message, for the latest.
@@ -28,7 +29,8 @@ pub enum CatchUp {
 }
 
 /// What a schedule sends.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, TS)]
+#[ts(rename = "ScheduledMessage")]
 pub struct Template {
     /// In Base64.
     pub(crate) body: String,
@@ -46,8 +48,9 @@ impl Template {
 }
 
 /// What a client sets.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase")]
+#[ts(rename = "ScheduleDefinition", optional_fields = nullable)]
 pub struct Definition {
     pub(crate) timing: Timing,
     #[serde(default)]

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use serde::Serialize;
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::event::BrokerEvent;
 
 /// What the caller needs to see a drain through.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainedNode {
     /// Empty unless in controller mode.
@@ -21,7 +22,7 @@ pub struct DrainedNode {
 }
 
 /// A broker of a drained node.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainedReplica {
     /// Of its replica group.

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
 use rocketmq_store::{Keep, MessageStore, StoreError, TopicUsage, copies_of};
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::purged_ids::{Holders, received};
 use super::refusal::invalid;
@@ -20,8 +21,9 @@ use crate::ops::quotas::sizes;
 use crate::persist::Written;
 
 /// Some messages of a topic on this broker.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
+#[ts(rename = "StoredMessages")]
 pub struct Messages {
     messages: i64,
     bytes: u64,
@@ -35,13 +37,23 @@ impl From<TopicUsage> for Messages {
     }
 }
 
-/// A topic's retention and contents on this broker.
-#[derive(Debug, Serialize)]
+/// The rule that gives a topic its retention.
+#[derive(Debug, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
+enum RetentionSource {
+    Topic,
+    DeadLetters,
+    Retries,
+    Log,
+}
+
+/// A topic's retention and contents on this broker.
+#[derive(Debug, Serialize, TS)]
+#[serde(rename_all = "camelCase")]
+#[ts(optional_fields)]
 pub struct TopicStorage {
     retention_ms: u64,
-    /// `topic`, `deadLetters`, `retries` or `log`.
-    retention_source: &'static str,
+    retention_source: RetentionSource,
     #[serde(flatten)]
     messages: Messages,
     archived_bytes: u64,
@@ -66,10 +78,12 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
     Ok(TopicStorage {
         retention_ms: u64::try_from(rule.map_or(of_log, |rule| rule.time(of_log)).as_millis()).unwrap_or(u64::MAX),
         retention_source: match rule {
-            Some(Keep::Exactly(_)) => "topic",
-            Some(Keep::AtLeast(time)) if time > of_log && names::pull_owner(topic).is_some() => "retries",
-            Some(Keep::AtLeast(time)) if time > of_log => "deadLetters",
-            _ => "log",
+            Some(Keep::Exactly(_)) => RetentionSource::Topic,
+            Some(Keep::AtLeast(time)) if time > of_log && names::pull_owner(topic).is_some() => {
+                RetentionSource::Retries
+            }
+            Some(Keep::AtLeast(time)) if time > of_log => RetentionSource::DeadLetters,
+            _ => RetentionSource::Log,
         },
         messages: store.topic_usage(topic, position).map_err(store_error)?.into(),
         archived_bytes: store.archived_bytes(topic),

@@ -7,6 +7,7 @@ use rocketmq_codec::message::properties::{self, java_string_hash, name};
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_store::QueueEntry;
 use serde::Serialize;
+use ts_rs::TS;
 
 use crate::context::Core;
 use crate::error::Attempt;
@@ -23,8 +24,8 @@ use crate::services::timer::Timers;
 /// A count ends after this many records, so that its response comes in time.
 const MAX_EXAMINED: usize = 500_000;
 
-/// How many there are.
-#[derive(Debug, Default, Serialize)]
+/// How many delayed messages and retries a topic has.
+#[derive(Debug, Default, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitingCopies {
     delayed: usize,

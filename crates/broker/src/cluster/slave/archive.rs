@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rocketmq_broker_core::role::archive::{ArchivePage, ArchiveRequest};
+use rocketmq_codec::operation::Operation;
 use rocketmq_env::sleep;
 use rocketmq_store::{IncomingObject, MessageStore, ObjectDescription, ObjectName};
 use tokio::sync::Notify;
@@ -151,5 +152,5 @@ pub(in crate::cluster) async fn receive_object<'s, F: Future<Output = Attempt<Ve
 }
 
 async fn request(api: &MasterApi, request: ArchiveRequest) -> Attempt<Vec<u8>> {
-    Ok(api.ha_part("archive", &[], &serde_json::to_vec(&request)?).await?.body)
+    Ok(api.perform(Operation::CopyArchive, &[], &serde_json::to_vec(&request)?).await?.body)
 }

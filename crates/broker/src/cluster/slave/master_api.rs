@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rocketmq_codec::level::{LEVEL_FIELD, Level};
+use rocketmq_codec::operation::Operation;
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
 use rocketmq_codec::response_code;
 use rocketmq_codec::{Head, json};
@@ -21,7 +22,7 @@ pub(super) struct MasterApi {
     pub(super) address: String,
     own_id: String,
     pub(super) ha_address: String,
-    /// It is this project's broker: it has the parts of request 906, a change log and an archive, and accepts forwarded
+    /// It is this project's broker: it has the private operations, a change log and an archive, and accepts forwarded
     /// requests.
     pub(super) is_native: bool,
     pub(super) authenticates: bool,
@@ -44,7 +45,8 @@ impl MasterApi {
             is_keeper: false,
             snapshots: 0.into(),
         };
-        let fields = [("brokerId", &*api.own_id), ("part", "address"), (LEVEL_FIELD, &Level::OWN.to_string())];
+        let level = Level::OWN.to_string();
+        let fields = Operation::DescribeMaster.fields(&[("brokerId", &api.own_id), (LEVEL_FIELD, &level)]);
         let info = api.call(EXCHANGE_BROKER_HA_INFO, &fields, &[]).await?;
         if info.code == response_code::NO_PERMISSION {
             node.state.learn_checks(&info, true);
@@ -80,23 +82,29 @@ impl MasterApi {
         Ok(self.client.encode(&mut stream.output, head, &Fields(&fields), &[])?)
     }
 
-    /// Request 906. `part` selects the body of a native master's response.
-    pub(super) async fn ha_part(&self, part: &str, fields: &[(&str, &str)], body: &[u8]) -> Attempt<OwnedCommand> {
-        let fields = [&[("brokerId", &*self.own_id), ("part", part)], fields].concat();
-        successful(EXCHANGE_BROKER_HA_INFO, self.call(EXCHANGE_BROKER_HA_INFO, &fields, body).await?)
+    /// Only a native master has the operations.
+    pub(super) async fn perform(
+        &self,
+        operation: Operation,
+        arguments: &[(&str, &str)],
+        body: &[u8],
+    ) -> Attempt<OwnedCommand> {
+        let fields = operation.fields(&[&[("brokerId", &*self.own_id)], arguments].concat());
+        successful(operation.code(), self.call(operation.code(), &fields, body).await?)
     }
 
-    /// A part that comes in pages.
-    pub(super) async fn snapshot<T: DeserializeOwned>(&self, part: &str) -> Attempt<T> {
-        Ok(serde_json::from_slice(&self.snapshot_bytes(part, &[]).await?)?)
+    /// What an operation gives in pages.
+    pub(super) async fn snapshot<T: DeserializeOwned>(&self, operation: Operation) -> Attempt<T> {
+        Ok(serde_json::from_slice(&self.snapshot_bytes(operation, &[]).await?)?)
     }
 
-    pub(super) async fn snapshot_bytes(&self, part: &str, body: &[u8]) -> Attempt<Vec<u8>> {
+    pub(super) async fn snapshot_bytes(&self, operation: Operation, body: &[u8]) -> Attempt<Vec<u8>> {
         let mut count = self.snapshots.lock().await;
         *count += 1;
         let (name, mut bytes) = (count.to_string(), Vec::new());
         loop {
-            let page = self.ha_part(part, &[("snapshot", &name), ("from", &bytes.len().to_string())], body).await?;
+            let page =
+                self.perform(operation, &[("snapshot", &name), ("from", &bytes.len().to_string())], body).await?;
             bytes.extend_from_slice(&page.body);
             if page.body.is_empty() || parsed(&page, "length").is_none_or(|length: usize| bytes.len() >= length) {
                 return Ok(bytes);

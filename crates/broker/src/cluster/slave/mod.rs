@@ -82,8 +82,8 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
                     }
                 }
                 Verdict::Closed => archive.wake_if_incomplete(),
-                Verdict::Fetch(part) => {
-                    gate.receive(part, &api.as_ref().ok_or(NO_MASTER)?.snapshot_bytes(part, &[]).await?)?;
+                Verdict::Fetch(snapshot) => {
+                    gate.receive(snapshot, &api.as_ref().ok_or(NO_MASTER)?.snapshot_bytes(snapshot, &[]).await?)?;
                     continue;
                 }
             }

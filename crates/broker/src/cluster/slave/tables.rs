@@ -9,6 +9,7 @@ use rocketmq_broker_core::meta::offsets::OffsetTables;
 use rocketmq_broker_core::meta::progress::Progress;
 use rocketmq_broker_core::role::slave::Copied;
 use rocketmq_broker_core::role::snapshot::Tables;
+use rocketmq_codec::operation::Operation;
 use rocketmq_env::sleep;
 use rocketmq_store::EpochFile;
 
@@ -39,8 +40,8 @@ impl Snapshot {
         let fetched_at = node.core.connection_clock.uptime();
         Ok(match api {
             Some(api) if api.is_native => Self {
-                tables: Some(api.snapshot("tables").await?),
-                progress: Some(api.snapshot("progressAndQueues").await?),
+                tables: Some(api.snapshot(Operation::CopyTables).await?),
+                progress: Some(api.snapshot(Operation::CopyProgressAndQueues).await?),
                 fetched_at,
             },
             Some(api) => Self { tables: None, progress: Some(poll_progress(api).await?), fetched_at },
@@ -183,7 +184,7 @@ impl<'a> TableCopy<'a> {
 
 /// `known` are the offsets of the previous response, which the master does not send again.
 async fn fetch_progress(api: &MasterApi, known: &mut OffsetTables) -> Attempt<Progress> {
-    let bytes = api.snapshot_bytes("progress", &serde_json::to_vec(&known.digests())?).await?;
+    let bytes = api.snapshot_bytes(Operation::CopyProgress, &serde_json::to_vec(&known.digests())?).await?;
     let mut progress: Progress = serde_json::from_slice(&bytes)?;
     progress.complete_offsets(std::mem::take(known));
     known.clone_from(&progress.offsets);

@@ -10,12 +10,13 @@ use futures_util::future::join_all;
 use rocketmq_auth::Checks;
 use rocketmq_broker_core::ops::admin::cluster;
 use rocketmq_codec::level::{LEVEL_FIELD, Level};
+use rocketmq_codec::operation::Operation;
 use rocketmq_codec::response_code;
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
-use super::protocol::{COMPARE, DIGEST_TIMEOUT, PART, send};
+use super::protocol::{DIGEST_TIMEOUT, send};
 use crate::cluster::calls::level_of;
 
 /// In a response, what the cluster demands.
@@ -27,12 +28,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 impl ClusterState {
     /// The header fields with this node's level, and those for [`learn_checks`](Self::learn_checks).
     pub(crate) fn announcement(&self) -> [(&'static str, String); 3] {
+        let (of_cluster, own) = self.demanded_checks();
+        [(LEVEL_FIELD, Level::OWN.to_string()), (CLUSTER_CHECKS, of_cluster.to_string()), (OWN_CHECKS, own.to_string())]
+    }
+
+    /// What the cluster demands of clients, and what this node does.
+    pub(crate) fn demanded_checks(&self) -> (Checks, Checks) {
         let of_cluster = cluster::checks(&self.core);
-        [
-            (LEVEL_FIELD, Level::OWN.to_string()),
-            (CLUSTER_CHECKS, of_cluster.to_string()),
-            (OWN_CHECKS, (of_cluster | self.own_checks()).to_string()),
-        ]
+        (of_cluster, of_cluster | self.own_checks())
     }
 
     fn own_checks(&self) -> Checks {
@@ -72,8 +75,9 @@ impl ClusterState {
         let own_addresses = self.own_addresses();
         let mut others = self.ask_for_replicas(controllers).await?;
         others.retain(|replica| replica.is_alive && !own_addresses.contains(&replica.address));
-        let fields = [(PART, COMPARE)];
-        let responses = join_all(others.iter().map(|it| send(client, &it.address, &fields, DIGEST_TIMEOUT))).await;
+        let responses =
+            join_all(others.iter().map(|it| send(client, &it.address, Operation::CompareState, &[], DIGEST_TIMEOUT)))
+                .await;
         let mut common = self.own_checks();
         for response in responses {
             let response = response.ok()?;

@@ -7,12 +7,11 @@ use rocketmq_auth::{AuditKind, AuditLine, SecurityError, digest_of};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
 use rocketmq_broker_core::ops::offload::Lane;
+use rocketmq_codec::operation::Operation;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
-use super::protocol::{
-    DIGESTS, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask, is_member, origin_of, timeout_of,
-};
+use super::protocol::{PAGE_TIMEOUT, SET, SHARED_DIGEST, USERS_DIGEST, ask, is_member, origin_of, timeout_of};
 use crate::cluster::calls::{Attempt, parsed};
 
 /// How a node has come to a source.
@@ -36,13 +35,13 @@ impl ClusterState {
     pub(super) async fn request(
         &self,
         source: &Source<'_>,
-        part: &str,
+        operation: Operation,
         fields: &[(&str, &str)],
     ) -> Attempt<OwnedCommand> {
         let (set, via) = (self.own_group(), self.own_address());
-        let fields = [&[(PART, part), (SET, &*set), ("via", &*via)], fields].concat();
-        let timeout = timeout_of(if source.path == Path::OwnMaster { PAGE } else { part });
-        let response = ask(source.client, source.address, &fields, timeout).await?;
+        let fields = [&[(SET, &*set), ("via", &*via)], fields].concat();
+        let timeout = if source.path == Path::OwnMaster { PAGE_TIMEOUT } else { timeout_of(operation) };
+        let response = ask(source.client, source.address, operation, &fields, timeout).await?;
         let origin = origin_of(&response)?;
         // Also from a master whose state it does not take yet, so that a new node finds out before it is elected.
         if origin.cluster == self.cluster() {
@@ -51,7 +50,7 @@ impl ClusterState {
         if !self.accepts(&origin, is_member(&response), source.path) {
             return Err(format!("it has the cluster's state from a replaced master of {}", origin.group).into());
         }
-        if part == DIGESTS {
+        if operation == Operation::GetStateDigests {
             cluster::set_origin(&self.core, origin);
         }
         Ok(response)
@@ -91,7 +90,7 @@ impl ClusterState {
         while let Some(last) = after {
             let updates = self.access.updates();
             let fields: Vec<_> = [("after", &*last)].into_iter().chain(name.map(|name| ("name", name))).collect();
-            let page = self.request(source, PAGE, &fields).await?;
+            let page = self.request(source, Operation::CopyUsers, &fields).await?;
             after = parsed(&page, "next");
             let (path, address) = (source.path, source.address.to_owned());
             let adopt = move |this: &Self| {
@@ -127,7 +126,7 @@ impl ClusterState {
 
     async fn copy_shared_state(self: &Arc<Self>, source: &Source<'_>) -> Attempt {
         let requested_at = (source.path == Path::Any).then(|| cluster::version(&self.core));
-        let body = self.request(source, SHARED, &[]).await?.body;
+        let body = self.request(source, Operation::CopySharedState, &[]).await?.body;
         let adopt = move |this: &Self| {
             let state = serde_json::from_slice::<SharedState>(&body);
             state.map(|state| cluster::adopt(&this.core, state.as_in(&this.own_group()), requested_at))

@@ -11,12 +11,13 @@ use futures_util::stream::FuturesUnordered;
 use rocketmq_broker_core::meta::cluster::Origin;
 use rocketmq_broker_core::ops::admin::cluster::{self, is_routed};
 use rocketmq_broker_core::role::slave::Named;
+use rocketmq_codec::operation::Operation;
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
 use super::copy::{Path, Source};
-use super::protocol::{DIGESTS, is_member};
+use super::protocol::is_member;
 use crate::cluster::calls::{Attempt, replicas_at};
 use crate::cluster::master_location::Place;
 
@@ -134,7 +135,10 @@ impl ClusterState {
 
     /// The address, and the digests of the keeper's current master if it can be reached there.
     async fn digests_at(&self, client: &Client, address: String) -> Option<(String, OwnedCommand)> {
-        let digests = self.request(&Source { client, address: &address, path: Path::Any }, DIGESTS, &[]).await.ok()?;
+        let digests = self
+            .request(&Source { client, address: &address, path: Path::Any }, Operation::GetStateDigests, &[])
+            .await
+            .ok()?;
         Some((address, digests))
     }
 
@@ -194,7 +198,7 @@ impl ClusterState {
         match changes {
             // A quota comes with its record.
             Some(Named { users, has_shared_state: false }) => self.copy_users(&source, users).await,
-            _ => self.copy(&source, &self.request(&source, DIGESTS, &[]).await?).await,
+            _ => self.copy(&source, &self.request(&source, Operation::GetStateDigests, &[]).await?).await,
         }
     }
 

@@ -8,18 +8,16 @@ use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange, SharedState};
 use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_codec::Refusal;
+use rocketmq_codec::operation::{Operation, USERS_OF};
 use rocketmq_codec::request_code::CHANGE_CLUSTER_STATE;
 use rocketmq_remoting::Client;
 use tokio::sync::RwLockReadGuard;
 
 use super::ClusterState;
 use super::copy::{Path, Source};
-use super::protocol::{DIGEST_TIMEOUT, DIGESTS, PART, SET, ask, is_member, origin_of, timeout_of};
+use super::protocol::{DIGEST_TIMEOUT, PAGE_TIMEOUT, SET, ask, is_member, origin_of};
 use crate::cluster::calls::{Attempt, successful};
 use crate::fields::Fields;
-
-/// The field of request 21055 that names the set of which the body is a page of users.
-pub(crate) const USERS_OF: &str = "usersOf";
 
 impl ClusterState {
     /// Whether this node belongs to a further set that does not follow the keeper yet. Controllers without a broker of
@@ -58,7 +56,7 @@ impl ClusterState {
         let named = self.named.lock().clone().ok_or("the controllers name no keeper")?;
         let address = named.address.ok_or("the first set's first broker has no master")?;
         let set = self.own_group();
-        let digests = ask(client, &address, &[(PART, DIGESTS), (SET, &set)], DIGEST_TIMEOUT).await?;
+        let digests = ask(client, &address, Operation::GetStateDigests, &[(SET, &set)], DIGEST_TIMEOUT).await?;
         let origin = origin_of(&digests).map_err(|cause| format!("{address}: {cause}"))?;
         if origin.cluster != self.cluster() {
             return Err(format!("{address} does not keep the state of this cluster").into());
@@ -68,7 +66,7 @@ impl ClusterState {
             self.report_own_state(client, &address).await?;
         }
         let source = Source { client, address: &address, path: Path::Any };
-        self.copy(&source, &self.request(&source, DIGESTS, &[]).await?).await?;
+        self.copy(&source, &self.request(&source, Operation::GetStateDigests, &[]).await?).await?;
         *self.source.lock() = Some(address);
         let text = format!("this set follows the users, quotas and settings of {}", named.group);
         self.core.config().events.emit(BrokerEvent::ReplicationChanged { text });
@@ -83,7 +81,7 @@ impl ClusterState {
     async fn report_own_state(self: &Arc<Self>, client: &Client, keeper: &str) -> Attempt {
         let has_own_state = self.has_own_state();
         let send = async |fields: &[(&str, &str)], body: &[u8]| {
-            let response = client.invoke(keeper, CHANGE_CLUSTER_STATE, &Fields(fields), body, timeout_of("")).await?;
+            let response = client.invoke(keeper, CHANGE_CLUSTER_STATE, &Fields(fields), body, PAGE_TIMEOUT).await?;
             successful(CHANGE_CLUSTER_STATE, response)
         };
         let has_own_users = has_own_state && self.authenticates();

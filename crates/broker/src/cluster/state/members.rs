@@ -9,6 +9,7 @@ use rocketmq_broker_core::ops::admin::cluster;
 use rocketmq_codec::body::ReplicasInfo;
 use rocketmq_remoting::Client;
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::ClusterState;
 use crate::cluster::survey::{KnownGroups, all_groups_at};
@@ -17,7 +18,7 @@ use crate::cluster::survey::{KnownGroups, all_groups_at};
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A replica as the controller knows it, which unlike a name server also knows those that are down.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, TS)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Member {
     pub(super) broker_name: String,
@@ -25,15 +26,16 @@ pub(super) struct Member {
     pub(super) is_alive: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 struct Difference {
     /// Such as `User:shop` or `Quota:Topic:Orders`.
     entry: String,
     set: String,
 }
 
-#[derive(Serialize)]
-pub(super) struct Members {
+/// The replica groups and replicas of a cluster, as its keeper knows them.
+#[derive(Serialize, TS)]
+pub struct Members {
     /// The names of all replica groups that follow, and the keeper's.
     pub(super) groups: Vec<String>,
     /// The name of its set, for each group of a further set.

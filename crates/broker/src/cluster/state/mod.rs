@@ -36,8 +36,8 @@ use super::calls::{Attempt, successful};
 use super::master_location::{MasterLocation, Place};
 use crate::fields::Fields;
 pub(super) use follow::Link;
-pub(crate) use join::USERS_OF;
-pub(crate) use protocol::{PAGE, PART};
+pub use members::Members;
+pub use report::Report;
 
 /// Longer than a master waits for its slaves, so that the caller gets the cause.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rocketmq_broker_core::ops::admin::cluster;
+use rocketmq_codec::operation::Operation;
 use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
 
 use super::ClusterState;
-use super::protocol::{DIGEST_TIMEOUT, DIGESTS, PART, ask};
+use super::protocol::{DIGEST_TIMEOUT, ask};
 use crate::cluster::calls::replicas_at;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -64,9 +65,9 @@ impl ClusterState {
         self.relays.lock().retain(|_, listed_at| now < *listed_at + KEPT);
         // Of two nodes the later one knows the other first. Its request makes it known there, whatever the response.
         let own = self.own_address();
-        let fields = [(PART, DIGESTS), ("via", &*own)];
+        let fields = [("via", &*own)];
         let others = new.iter().filter(|address| **address != own);
-        join_all(others.map(|address| ask(client, address, &fields, DIGEST_TIMEOUT))).await;
+        join_all(others.map(|address| ask(client, address, Operation::GetStateDigests, &fields, DIGEST_TIMEOUT))).await;
         !new.is_empty()
     }
 

@@ -9,13 +9,15 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use rocketmq_codec::operation::Operation;
 use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
 use serde::Serialize;
+use ts_rs::TS;
 
 use super::ClusterState;
 use super::members::Member;
-use super::protocol::{COMPARE, IS_CURRENT, PART, send};
+use super::protocol::{IS_CURRENT, send};
 use super::serve::Response;
 use crate::cluster::calls::{Attempt, level_of, parsed, replicas_at};
 
@@ -26,7 +28,7 @@ const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// With less, a healthy replica would be blamed for the time that the confirmation has taken.
 const MIN_TIME: Duration = Duration::from_millis(400);
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
 #[serde(rename_all = "camelCase", tag = "standing")]
 enum Standing {
     Current,
@@ -40,7 +42,8 @@ enum Standing {
     Unreached,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, TS)]
+#[ts(rename = "ReplicaStanding")]
 struct Line {
     #[serde(flatten)]
     replica: Member,
@@ -48,8 +51,10 @@ struct Line {
     standing: Standing,
 }
 
-#[derive(Serialize)]
-struct Report {
+/// How each replica stands with a change.
+#[derive(Serialize, TS)]
+#[ts(rename = "ChangeReport")]
+pub struct Report {
     /// The names of the replica groups that follow the keeper, and its own.
     groups: Vec<String>,
     replicas: Vec<Line>,
@@ -79,8 +84,7 @@ impl ClusterState {
         if time < MIN_TIME {
             return Err("too little time is left".into());
         }
-        let digests = digests.fields.iter().map(|(key, value)| (&**key, &**value));
-        let fields: Vec<_> = digests.chain([(PART, COMPARE)]).collect();
+        let fields: Vec<_> = digests.fields.iter().map(|(key, value)| (&**key, &**value)).collect();
         let standings = join_all(followers.iter().map(|it| self.standing_of(it, &client, &fields, time)));
         let (standings, ()) = tokio::join!(standings, self.wait_for_routes());
 
@@ -122,7 +126,7 @@ impl ClusterState {
             return Ok(Standing::Current);
         }
         let timeout = time.min(if replica.is_alive { LIVE_TIMEOUT } else { DEAD_TIMEOUT });
-        let response = match send(client, &replica.address, fields, timeout).await {
+        let response = match send(client, &replica.address, Operation::CompareState, fields, timeout).await {
             Ok(response) => response,
             Err(cause) => return Ok(Standing::Unknown { error: format!("the keeper does not reach it: {cause}") }),
         };

@@ -5,13 +5,11 @@ use std::sync::Arc;
 use rocketmq_auth::{Selection, User};
 use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
 use rocketmq_broker_core::ops::offload::Lane;
+use rocketmq_codec::operation::Operation;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
-use super::protocol::{
-    COMPARE, DIGESTS, IS_CURRENT, IS_MEMBER, KEEPER, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask,
-    timeout_of,
-};
+use super::protocol::{IS_CURRENT, IS_MEMBER, KEEPER, SET, SHARED_DIGEST, USERS_DIGEST, ask, timeout_of};
 use crate::cluster::calls::{Attempt, parsed};
 
 /// In a request for the digests: the body is to have the [members](super::members).
@@ -34,16 +32,13 @@ impl ClusterState {
     /// `user` has signed the request, and `controllers` signs for the controllers.
     pub(crate) async fn respond(
         self: &Arc<Self>,
+        operation: Operation,
         request: &OwnedCommand,
         user: Option<Arc<User>>,
         controllers: &Client,
     ) -> Attempt<Response> {
-        let part = request.ext_field(PART).unwrap_or_default();
-        if part == COMPARE {
+        if operation == Operation::CompareState {
             return Ok(self.compare(request).await);
-        }
-        if ![DIGESTS, PAGE, SHARED].contains(&part) {
-            return Err("this broker does not know that part of the cluster's state".into());
         }
         // This node signs what it sends to a relay, so only a node may name one.
         if user.as_ref().is_some_and(|user| user.is_node())
@@ -52,7 +47,7 @@ impl ClusterState {
             self.note_relay(sender);
         }
         if !self.is_current_keeper() {
-            return self.relay(request, part).await;
+            return self.relay(operation, request).await;
         }
         let mut response = Response::default();
         response.add("cluster", self.cluster());
@@ -61,15 +56,15 @@ impl ClusterState {
         self.announcement().into_iter().for_each(|(key, value)| response.add(key, value));
         let set = request.ext_field(SET).unwrap_or_default();
         response.add(IS_MEMBER, cluster::with_record(&self.core, |record| record.sets.contains_key(set)));
-        match part {
-            DIGESTS => self.add_digests(&mut response, user).await?,
-            PAGE => self.add_page(&mut response, request, user).await?,
+        match operation {
+            Operation::GetStateDigests => self.add_digests(&mut response, user).await?,
+            Operation::CopyUsers => self.add_page(&mut response, request, user).await?,
             _ => {
                 let encode = |this: &Self| serde_json::to_vec(&SharedState::of(&this.core));
                 response.body = self.in_lane(Lane::Replication, encode).await??;
             }
         }
-        if part == DIGESTS && parsed(request, WITH_MEMBERS) == Some(true) {
+        if operation == Operation::GetStateDigests && parsed(request, WITH_MEMBERS) == Some(true) {
             response.body = serde_json::to_vec(&self.members(controllers).await)?;
         }
         Ok(response)
@@ -110,16 +105,16 @@ impl ClusterState {
     }
 
     /// The field `via` has the nodes that a request has passed, so that it takes no loop.
-    async fn relay(&self, request: &OwnedCommand, part: &str) -> Attempt<Response> {
+    async fn relay(&self, operation: Operation, request: &OwnedCommand) -> Attempt<Response> {
         let (via, own) = (request.ext_field("via").unwrap_or_default(), self.own_address());
         let source = self.source.lock().clone();
         let address = source
             .filter(|address| via.split(';').all(|passed| passed != address && passed != own))
             .ok_or("this node has no other link to the master that keeps the cluster's state")?;
         let via = format!("{via};{own}");
-        let passed_on = [PART, SET, WITH_MEMBERS, "after", "name"].map(|key| Some((key, request.ext_field(key)?)));
+        let passed_on = [SET, WITH_MEMBERS, "after", "name"].map(|key| Some((key, request.ext_field(key)?)));
         let fields: Vec<_> = passed_on.into_iter().flatten().chain([("via", &*via)]).collect();
-        let response = ask(&*self.client()?, &address, &fields, timeout_of(part)).await?;
+        let response = ask(&*self.client()?, &address, operation, &fields, timeout_of(operation)).await?;
         Ok(Response { fields: response.ext, body: response.body })
     }
 

@@ -2,6 +2,7 @@
 
 use rocketmq_codec::SerializeType;
 use rocketmq_codec::message::sends::Entry;
+use rocketmq_codec::operation::{Operation, Selector};
 use rocketmq_codec::response_code::REQUEST_CODE_NOT_SUPPORTED;
 
 use super::*;
@@ -151,4 +152,24 @@ fn no_request_is_served_in_plain_text_where_tls_is_enforced() {
         assert!(root.try_receive().is_none(), "{code}");
     }
     assert_eq!(secured.broker.stop().0.messages_put, 0);
+}
+
+#[test]
+fn no_policy_grants_an_operation_that_copies_messages_or_secrets() {
+    use Operation::*;
+
+    let mut secured = Secured::start("");
+    let mut operator = secured.user("operator", &["Get,Update Cluster:DefaultCluster"]);
+    let mut stranger = secured.user("stranger", &["Pub Topic:T"]);
+    let mut refused = Vec::new();
+    for &operation in Operation::ALL {
+        let argument = matches!(operation.selector(), Selector::Field(_)).then(|| (operation.name(), "operator"));
+        let fields = operation.fields(argument.as_slice());
+        assert_refused(&stranger.call(operation.code(), &fields, b"{}"), "Cluster");
+        if operator.call(operation.code(), &fields, b"{}").code == NO_PERMISSION {
+            refused.push(operation);
+        }
+    }
+    let backup = [BackUpState, BackUpLog, BackUpArchive, BackUpUsers, BackUpKeys, CompleteBackup];
+    assert_eq!(refused, [&[CopyArchive, CopyForRepair, CopyUsers, ChooseUser, OfferUsers][..], &backup].concat());
 }

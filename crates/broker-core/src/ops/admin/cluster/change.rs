@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 use super::{replace_record, when_saved};
 use crate::context::Core;
@@ -22,7 +23,7 @@ const MAX_SETS: usize = 1_000;
 const MAX_SETTINGS: usize = 10_000;
 
 /// The body of request 21055.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum ClusterChange {
     /// Changes settings, all or none.
