@@ -1,7 +1,7 @@
 //! Reading the commit log itself, record after record, whatever queue they belong to.
 
 use crate::StoreError;
-use crate::integrity::{Integrity, LogCursor, Piece, Running};
+use crate::integrity::{AtDamage, Integrity, LogCursor, Piece};
 
 /// What [`MessageStore::records_from`](crate::MessageStore::records_from) found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) fn records_from(
     out: &mut Vec<u8>,
 ) -> Result<LogRead, StoreError> {
     let (mut checker, from) = (integrity.checker(), u64::try_from(from).unwrap_or(0));
-    let mut cursor = LogCursor::new(&mut checker, from.max(integrity.log.start()), Running::EndsAtDamage);
+    let mut cursor = LogCursor::new(&mut checker, from.max(integrity.log.start()), AtDamage::End);
     let (start, mut count) = (out.len(), 0);
     while count < max_count {
         let at = cursor.at;

@@ -9,18 +9,18 @@ use super::{Checker, EndRule, Integrity, LogCursor, Piece};
 /// The first distance at which an earlier record is looked for.
 const NEAR_BYTES: u64 = 4_096;
 
-/// The rules for the log of a running store. A [filler](super::filler) counts as the damage that it stands for.
+/// What a cursor in a running store does at damage. A [filler](super::filler) counts as the damage that it stands for.
 #[derive(Clone, Copy)]
-pub(crate) enum Running<'a> {
+pub(crate) enum AtDamage<'a> {
     /// The cursor ends where no intact record or blank begins.
-    EndsAtDamage,
+    End,
     /// Damage reaches to the next intact record, or to the end of its file or of the log.
-    PassesDamage,
+    Pass,
     /// The same, and the damage is noted for its repair. The cursor may begin inside a record or inside damage.
-    NotesDamage(&'a Integrity),
+    Note(&'a Integrity),
 }
 
-impl EndRule for Running<'_> {
+impl EndRule for AtDamage<'_> {
     type Record<'r> = &'r RecordParts<'r>;
 
     fn with_record<T>(
@@ -34,13 +34,13 @@ impl EndRule for Running<'_> {
 
     fn judge<T>(&self, checker: &mut Checker<'_>, at: u64) -> Result<(Piece<T>, u64), LogError> {
         match self {
-            Self::EndsAtDamage => Ok((Piece::End, at)),
-            Self::PassesDamage => {
+            Self::End => Ok((Piece::End, at)),
+            Self::Pass => {
                 let limit = checker.log.next_segment(at).min(checker.log.end());
                 let end = checker.find_intact(at + 1, limit)?.unwrap_or(limit);
                 Ok((Piece::Damage(at..end), end))
             }
-            Self::NotesDamage(integrity) => integrity.locate(checker, at),
+            Self::Note(integrity) => integrity.locate(checker, at),
         }
     }
 }
@@ -100,7 +100,7 @@ impl Integrity {
         &self,
         checker: &'c mut Checker<'a>,
         position: u64,
-    ) -> Result<LogCursor<'c, 'a, Running<'static>>, LogError> {
+    ) -> Result<LogCursor<'c, 'a, AtDamage<'static>>, LogError> {
         let file_start = position - position % self.log.files().segment_bytes();
         let (mut until, mut distance, mut found) = (position, NEAR_BYTES, None);
         while found.is_none() && until > file_start {
@@ -108,6 +108,6 @@ impl Integrity {
             found = checker.find_intact(from, until)?;
             (until, distance) = (from, distance * 2);
         }
-        Ok(LogCursor::new(checker, found.unwrap_or(file_start), Running::PassesDamage))
+        Ok(LogCursor::new(checker, found.unwrap_or(file_start), AtDamage::Pass))
     }
 }

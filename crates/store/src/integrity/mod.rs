@@ -34,7 +34,7 @@ pub(crate) use filler::{is_filler, listed as listed_in_filler};
 pub use findings::{Damage, DamageCounts};
 pub(crate) use findings::{Findings, Suspect};
 pub(crate) use known::{DamageFile, Unidentified};
-pub(crate) use locate::Running;
+pub(crate) use locate::AtDamage;
 pub(crate) use remains::Reading;
 pub(crate) use stored::StoredLog;
 

@@ -10,7 +10,7 @@ use rocketmq_codec::message::{
 use super::MessageStore;
 use crate::StoreError;
 use crate::deletion::DeletedTopicsFile;
-use crate::integrity::{LogCursor, Piece, Running, is_filler};
+use crate::integrity::{AtDamage, LogCursor, Piece, is_filler};
 use crate::message::Arrival;
 use crate::record::{BLANK_BYTES, find_record, has_queue_offset};
 use crate::recover::{Run, Units};
@@ -99,7 +99,7 @@ impl MessageStore {
             let compared = if is_blank(rest) { BLANK_BYTES } else { len.min(rest.len()) };
             // Damage on either side is no other history.
             if checker.log.with_bytes(at, compared, |own| *own == rest[..compared])? != Some(true)
-                && (LogCursor::new(&mut checker, at, Running::EndsAtDamage).skip()? != Piece::End
+                && (LogCursor::new(&mut checker, at, AtDamage::End).skip()? != Piece::End
                     || !checker.had_record_at(at as i64)?)
             {
                 match RecordParts::of(rest) {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_log::{LogError, with_causes};
 
-use crate::integrity::{Checker, LogCursor, Piece, Running, Suspect, offset_in};
+use crate::integrity::{AtDamage, Checker, LogCursor, Piece, Suspect, offset_in};
 use crate::queue::Queue;
 use crate::queue::ext::Window;
 use crate::record::has_queue_offset;
@@ -125,7 +125,7 @@ impl MessageStore {
     ) -> Result<Option<BTreeMap<i64, Unit>>, StoreError> {
         let (integrity, mut found, mut is_waiting) = (&self.history.integrity, BTreeMap::new(), false);
         let from = (positions.start as u64).max(integrity.log.start());
-        let mut cursor = LogCursor::new(checker, from, Running::NotesDamage(integrity));
+        let mut cursor = LogCursor::new(checker, from, AtDamage::Note(integrity));
         while cursor.at < positions.end as u64 {
             if integrity.findings.0.lock().attendant.is_none() {
                 return Ok(None);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::Description;
 use crate::commit_log::MAPPED_READ_BYTES;
 use crate::integrity::{
-    Damage, DamageCounts, LogCursor, Piece, Running, Suspect, describe_messages, filler, is_blank, is_filler,
+    AtDamage, Damage, DamageCounts, LogCursor, Piece, Suspect, describe_messages, filler, is_blank, is_filler,
     messages_between, written,
 };
 use crate::record::{BLANK_BYTES, blank};
@@ -74,7 +74,7 @@ impl MessageStore {
             return self.walk_log(from, max_bytes, |record| visit(Followed::Intact(record)));
         }
         let (mut checker, from) = (integrity.checker(), from.max(self.min_physical_offset()) as u64);
-        let (mut cursor, mut goes_on) = (LogCursor::new(&mut checker, from, Running::NotesDamage(integrity)), true);
+        let (mut cursor, mut goes_on) = (LogCursor::new(&mut checker, from, AtDamage::Note(integrity)), true);
         while goes_on && cursor.at < from.saturating_add(max_bytes) {
             let at = cursor.at;
             match cursor.read(|record| goes_on = visit(Followed::Intact(record)))? {
@@ -158,7 +158,7 @@ impl MessageStore {
         self.while_open(|| {
             let (integrity, mut bytes) = (&self.history.integrity, Vec::new());
             let mut checker = integrity.checker();
-            let mut cursor = LogCursor::new(&mut checker, start.max(0) as u64, Running::EndsAtDamage);
+            let mut cursor = LogCursor::new(&mut checker, start.max(0) as u64, AtDamage::End);
             while (cursor.at as i64) < end && bytes.len() < max_bytes {
                 let (at, taken) = (cursor.at, bytes.len());
                 if at < integrity.log.start() {
@@ -250,7 +250,7 @@ impl MessageStore {
         if position >= self.flushed_physical_offset() {
             return Ok(position.max(checker.log.end() as i64));
         }
-        let mut cursor = LogCursor::new(&mut checker, position.max(0) as u64, Running::NotesDamage(integrity));
+        let mut cursor = LogCursor::new(&mut checker, position.max(0) as u64, AtDamage::Note(integrity));
         while cursor.at < position as u64 + max_bytes as u64 {
             let at = cursor.at;
             match cursor.skip()? {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use crate::archive::Object;
-use crate::integrity::{LogCursor, Running};
+use crate::integrity::{AtDamage, LogCursor};
 use crate::queue::Queue;
 use crate::unit::UNIT_BYTES;
 use crate::{MessageStore, StoreError};
@@ -61,7 +61,7 @@ impl MessageStore {
         let (integrity, mut checker) = (&self.history.integrity, self.history.integrity.checker());
         *log = log.start.max(integrity.log.start())..log.end.min(checker.log.end());
         let from = log.start;
-        let mut cursor = LogCursor::new(&mut checker, from, Running::NotesDamage(integrity));
+        let mut cursor = LogCursor::new(&mut checker, from, AtDamage::Note(integrity));
         while cursor.at < log.end.min(from + max_bytes) {
             cursor.skip()?;
         }
