@@ -14,9 +14,8 @@ const SLOW_FILES = [
   'simulation/groups',
   // They start several node processes or several clusters.
   ...integration('cluster', ['added-groups', 'cluster-identity', 'cluster-state', 'elections', 'further-set', 'peers']),
-  ...integration('cluster', ['clocks-in-doubt', 'retention-replicas', 'second-site', 'wrong-clock']),
+  ...integration('cluster', ['retention-replicas', 'second-site', 'wrong-clock']),
   ...integration('backup', ['restored-groups']),
-  ...integration('lite-topics', ['lite-archive']),
   ...integration('producer', ['retry-once']),
   ...integration('security', ['secured-take-over']),
   ...integration('store', ['temporary-directory']),

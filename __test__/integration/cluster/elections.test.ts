@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { closeSync, cpSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
+import { closeSync, cpSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, type ClusterNode, startCluster } from '../../../ts/index.js'
@@ -10,9 +10,9 @@ const topic = 'Orders'
 const FILE_BYTES = 1 << 20
 const onError = (): void => undefined
 
-async function setUp(t: TestContext, onEvent: (line: string) => void = onError) {
+async function setUp(t: TestContext) {
   const config = { mappedFileSizeCommitLog: FILE_BYTES, mappedFileSizeConsumeQueue: 20_000 }
-  const cluster = await startCluster({ config, onEvent })
+  const cluster = await startCluster({ config })
   const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
   const producer = await startProducer(cluster, { sendMsgTimeout: 60_000, onError })
   t.after(async () => {
@@ -22,7 +22,7 @@ async function setUp(t: TestContext, onEvent: (line: string) => void = onError) 
   await admin.start()
   await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
   /** Returns the message's offset, which is the number of messages before it. */
-  const send = async (body = 'x'): Promise<number> => Number((await producer.send({ topic, body })).queueOffset)
+  const send = async (): Promise<number> => Number((await producer.send({ topic, body: 'x' })).queueOffset)
 
   /** Returns a function that makes the stopped node's disk look as if nothing had been flushed since now. */
   const markFlushed = async (node: ClusterNode): Promise<() => void> => {
@@ -47,31 +47,7 @@ function copy(from: string, to: string): void {
   }
 }
 
-describe('elections', { concurrency: true }, () => {
-  it('a replica that loses power as it is elected is replaced, and takes no message with it', async t => {
-    let victim: ClusterNode | undefined
-    const { cluster, admin, send, markFlushed } = await setUp(t, line => {
-      if (victim !== undefined && line.includes(`at ${victim.brokerAddress} as master`)) victim.isolate()
-    })
-    const [master, leader] = [await cluster.master(), await admin.replicas.leader()]
-    const next = cluster.nodes.find(node => node !== master && node.nameServerAddress !== leader)!
-    await send()
-    const loseTail = await markFlushed(next)
-    await send()
-
-    victim = next
-    admin.replicas.handOver('broker-a', { to: next.brokerAddress }).catch(onError)
-    await until('it is elected', () => next.isIsolated)
-    victim = undefined
-    await next.stop()
-    assert.notEqual(await cluster.master(), next)
-    loseTail()
-    next.reconnect()
-    await next.restart()
-    await cluster.ready()
-    assert.equal(await send(), 2)
-  })
-
+describe('elections', () => {
   it('a shortened log and a backup wait for the longest log, which then wins', async t => {
     const { cluster, admin, send, markFlushed } = await setUp(t)
     const longest = await cluster.master()
@@ -98,27 +74,5 @@ describe('elections', { concurrency: true }, () => {
     await longest.restart()
     assert.equal(await cluster.master(), longest)
     assert.equal(await send(), 2)
-  })
-
-  it('a master that cannot create its next file hands over', async t => {
-    const events: string[] = []
-    const { cluster, send } = await setUp(t, line => events.push(line))
-    const { dataDir } = await cluster.master()
-    mkdirSync(join(dataDir, 'commitlog', String(2 * FILE_BYTES).padStart(20, '0')))
-    // Too short to be compressed.
-    const body = 'x'.repeat(4_000)
-    const sendMany = (): Promise<number[]> => Promise.all(Array.from({ length: 50 }, () => send(body)))
-    await until('the third file is in use', async () => Math.max(...(await sendMany())) > 600)
-    assert.ok(events.some(line => /elected replica .* cannot write its log/.test(line)))
-  })
-
-  it('a master that cannot create a queue hands over', async t => {
-    const events: string[] = []
-    const { cluster, send } = await setUp(t, line => events.push(line))
-    const queues = join((await cluster.master()).dataDir, 'consumequeue')
-    mkdirSync(queues, { recursive: true })
-    writeFileSync(join(queues, topic), '')
-    await until('a send succeeds', async () => (await send()) >= 0)
-    assert.ok(events.some(line => /this replica cannot create a queue .* leaves the master role/.test(line)))
   })
 })

@@ -8,7 +8,6 @@ import { startProducer } from '../../support/clients/clients.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
-import { GROUPS, brokersWith, deleteTopic, send } from '../../support/servers/replica-groups.js'
 import { DAY_MS, HOUR_MS, bodiesOf, createTopic, sendNamed } from '../../support/servers/retention.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
@@ -20,6 +19,14 @@ async function startAdmin(namesrvAddr: string): Promise<Admin> {
   const admin = new Admin({ namesrvAddr, onError })
   await admin.start()
   return admin
+}
+
+async function untilDoctorSays(site: Site, finding: RegExp): Promise<void> {
+  await until(`doctor says ${finding}`, async () => {
+    await using doctor = cli('doctor', '-n', site.nameServerAddress)
+    await doctor.exited()
+    return finding.test(doctor.stdout.replaceAll(/\s+/g, ' '))
+  })
 }
 
 describe('a wrong clock', () => {
@@ -81,19 +88,6 @@ describe('a wrong clock', () => {
     }
   })
 
-  it('of one replica group does not bring back a topic that another one has deleted', { skip }, async () => {
-    await using site = await Site.plan({ groups: 3 })
-    giveClocks(site, [0, 5, 0])
-    const { admin } = await site.start()
-    const masters = async (): Promise<string[]> =>
-      Promise.all(GROUPS.map(async name => (await admin.replicas.get(name)).master!.address))
-    await admin.apply({ topics: { Brief: { queues: 1 } } })
-    await until('each node has a master', () => admin.replicas.balance())
-    for (const address of await masters()) await until('a send works', () => send(address, 'Brief').then(() => true))
-    await until('it is deleted', () => deleteTopic(site.nodes[0]!.address, 'Brief').then(() => true))
-    await until('it is gone everywhere', async () => (await brokersWith(admin, 'Brief')).length === 0)
-  })
-
   it('of a master costs it the role and no message, and is reported', { skip }, async () => {
     await using site = await Site.plan()
     giveClocks(site, [0, 0, 0])
@@ -111,14 +105,20 @@ describe('a wrong clock', () => {
     await sendNamed(producer, 'Audit', ['b'])
     await untilLogged('s ahead of the time of the replicas of broker broker-a')
     await until('another replica has the role', async () => ![address, undefined].includes(await master()))
-    await until('doctor reports it', async () => {
-      await using doctor = cli('doctor', '-n', nameServerAddress)
-      await doctor.exited()
-      return /the clock of broker broker-a .* ahead of the time of its replicas/.test(doctor.stdout)
-    })
+    await untilDoctorSays(site, /the clock of broker broker-a .* ahead of the time of its replicas/)
     assert.deepEqual(await until('the topic is read', () => bodiesOf(admin, 'Audit')), ['a', 'b'])
     for await (const { storeTimestamp } of admin.messages.read('Audit')) assert.ok(storeTimestamp <= Date.now())
     setAhead(node, 0)
     await untilLogged('agrees with the other replicas again')
+  })
+
+  it('that no majority can outvote is reported', { skip }, async () => {
+    await using site = await Site.plan()
+    giveClocks(site, [0, 0, 0])
+    const { nodes } = await site.start()
+    await Promise.all(nodes.map(node => node.stop()))
+    setAhead(nodes[1]!, 7_200)
+    await Promise.all(nodes.slice(0, 2).map(node => node.start(site.asCluster)))
+    await untilDoctorSays(site, /the clocks of broker broker-a .* disagree/)
   })
 })

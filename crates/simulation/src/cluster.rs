@@ -1,11 +1,12 @@
 //! The nodes under one set of controllers, standbys included, as their operator sees them.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use rocketmq_codec::request_code::{
-    CLEAN_BROKER_DATA, CONTROLLER_ELECT_MASTER, CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_SYNC_STATE_DATA,
-    GET_BROKER_READINESS,
+    CLEAN_BROKER_DATA, CONTROLLER_ELECT_MASTER, CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_STATUS,
+    CONTROLLER_GET_SYNC_STATE_DATA, GET_BROKER_READINESS,
 };
 use serde_json::{Value, json};
 
@@ -86,6 +87,36 @@ impl Cluster {
         });
         trace!("all is well, and node {master} is the master");
         master
+    }
+
+    /// Waits until exactly these nodes are in sync, one of them has the master role, and their controllers vote. Unlike
+    /// [`Cluster::settle`], it starts no node and removes no replica. Returns the master.
+    pub(crate) fn await_members(&self, hosts: &[Host]) -> Host {
+        until(|| {
+            let (master, members) = (self.master()?, self.members()?);
+            if !hosts.contains(&master) || members != hosts.iter().copied().map(Some).collect() {
+                return Err(format!("node {master} is the master of {members:?}, instead of one of {hosts:?}"));
+            }
+            for host in hosts {
+                let state = self.controller_status(*host)?["state"].take();
+                if state != "leader" && state != "follower" {
+                    return Err(format!("the controller of node {host} is {state}"));
+                }
+            }
+            Ok(master)
+        })
+    }
+
+    /// The in-sync set of the first replica group. `None` stands for a member that is down.
+    pub(crate) fn members(&self) -> Attempt<BTreeSet<Option<Host>>> {
+        let group = self.first_replicas()?;
+        let members = group["inSyncReplicas"].as_array().into_iter().flatten();
+        Ok(members.map(|it| host_at(&it["brokerAddress"]).filter(|_| it["alive"] == true)).collect())
+    }
+
+    pub(crate) fn controller_status(&self, host: Host) -> Attempt<Value> {
+        let mut connection = Connection::open_as_admin(self.plan, address(host, NAME_SERVER_PORT));
+        Ok(connection.call(CONTROLLER_GET_STATUS, &[], &[], &[])?.json())
     }
 
     /// Of the first replica group of the first set.
@@ -175,13 +206,14 @@ impl Cluster {
         self.replicas(self.first_set.first_group())
     }
 
-    fn replicas(&self, group: Group) -> Attempt<Value> {
+    /// The controller's description of a replica group.
+    pub(crate) fn replicas(&self, group: Group) -> Attempt<Value> {
         let name = group.name();
         let groups = self.ask_leader(CONTROLLER_GET_SYNC_STATE_DATA, &[], json!([name]).to_string().as_bytes())?;
         Ok(groups.json()["replicasInfoTable"][name].take())
     }
 
-    fn ask_leader(&self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt<Frame> {
+    pub(crate) fn ask_leader(&self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt<Frame> {
         let mut causes = Vec::new();
         for node in self.nodes.iter().filter(|node| node.has_name_server() && node.pid().is_some()) {
             match Connection::open_as_admin(self.plan, address(node.host, NAME_SERVER_PORT)).call(

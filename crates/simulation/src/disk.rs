@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_codec::i32_at;
 use rocketmq_codec::message::RecordParts;
-use rocketmq_env::{FaultFs, Fs, OpenMode, Operation, SystemClock};
+use rocketmq_env::{Fault, FaultFs, Fs, OpenMode, Operation, SystemClock};
 
 use crate::kernel::{self, random};
 
@@ -111,6 +111,36 @@ impl Disk {
     pub(crate) fn remove(&self, path: &Path) {
         self.files.remove_file(path).unwrap();
         self.files.sync_dir(path.parent().unwrap()).unwrap();
+    }
+
+    /// Removes the files at or below a path of the store.
+    pub(crate) fn remove_all(&self, path: impl AsRef<Path>) {
+        self.list(path).iter().for_each(|path| self.remove(path));
+    }
+
+    /// Creates or replaces a file of the store.
+    pub(crate) fn write(&self, path: impl AsRef<Path>, text: &str) {
+        let path = Path::new(STORE).join(path);
+        self.remove_all(&path);
+        self.files.create_dir_all_durably(path.parent().unwrap()).unwrap();
+        self.files.open(&path, OpenMode::CreateNew).unwrap().write_all_at(text.as_bytes(), 0).unwrap();
+        self.sync(&path);
+    }
+
+    /// Until the disk is healed, no file whose path has this text can be opened or created.
+    pub(crate) fn refuse_to_open(&self, text: &str) {
+        let (operation, path_contains) = (Operation::Open, text.to_owned());
+        self.files.inject(Fault { operation, path_contains, after: 0, times: u64::MAX, os_error: Some(libc::EIO) });
+    }
+
+    /// Flips a bit of `text`, where a file below `directory` first has it.
+    pub(crate) fn flip_text(&self, directory: &str, text: &str) -> Flip {
+        let find = |path: PathBuf| {
+            let bytes = self.files.read(&path, u64::MAX).unwrap();
+            let at = bytes.windows(text.len()).position(|window| window == text.as_bytes())?;
+            self.flip(path, at as u64)
+        };
+        self.list(directory).into_iter().find_map(find).unwrap_or_else(|| panic!("no file has {text:?}"))
     }
 
     /// A file of the log, and a byte of one of its records.

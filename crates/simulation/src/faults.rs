@@ -17,7 +17,6 @@ use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
 use crate::node::{Flags, Node};
 use crate::plan::Plan;
-use crate::process::Stop;
 use crate::rolling::restart_in_turn;
 use crate::serving::expect_service;
 
@@ -61,7 +60,7 @@ const KINDS: [Kind; 31] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
-    ("a stop without a drain", Plan::is_cluster, |faults, host| faults.cluster.node(host).stop_by(Stop::Shutdown)),
+    ("a stop without a drain", Plan::is_cluster, |faults, host| faults.cluster.node(host).shut_down()),
     ("a crash in a file call", |_| true, crash_in_call),
     ("a power cut", |_| true, cut_power),
     ("a crash of all nodes", Plan::is_cluster, crash_all),

@@ -21,7 +21,7 @@ use crate::kernel::{self, Host, Pid, random};
 use crate::layout::{Group, Set};
 use crate::outside;
 use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan, SMALL_DISK_BYTES};
-use crate::process::{Process, Stop};
+use crate::process::{Log, Process, Stop};
 
 /// Small files roll over, and short intervals pass, within a run.
 const SETTINGS: &str = "
@@ -70,8 +70,13 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     /// The services that its broker reports as stalled.
     pub(crate) stalled: Arc<Mutex<BTreeSet<&'static str>>>,
+    pub(crate) log: Log,
     /// Those of its next start.
     pub(crate) flags: Flags,
+    /// Further lines of its `broker.conf`.
+    pub(crate) settings: String,
+    /// Set if it starts with other `--peers` than those of its set.
+    pub(crate) other_membership: Option<Membership>,
     plan: Plan,
     process: Option<(Pid, mpsc::Sender<Stop>)>,
 }
@@ -79,7 +84,18 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(plan: Plan, set: Set, host: Host) -> Self {
         kernel::step_clock(host, random::number(0..MAX_CLOCK_ERROR.as_millis() as u64) as i64);
-        Self { host, set, disk: Disk::new(), stalled: Arc::default(), flags: Flags::USUAL, plan, process: None }
+        Self {
+            host,
+            set,
+            disk: Disk::new(),
+            stalled: Arc::default(),
+            log: Log::default(),
+            flags: Flags::USUAL,
+            settings: String::new(),
+            other_membership: None,
+            plan,
+            process: None,
+        }
     }
 
     pub(crate) fn is_standby(&self) -> bool {
@@ -108,13 +124,13 @@ impl Node {
         self.stalled = Arc::default();
         let process = self.new_process();
         let (stop, stops) = mpsc::channel();
-        let own_stop = stop.clone();
+        let (own_stop, log) = (stop.clone(), self.log.clone());
         let main = move || {
             trace!("starts");
             TAKEOVERS.fetch_add(1, Ordering::Relaxed);
             match process.run(own_stop, &stops) {
                 Ok(()) => trace!("has stopped"),
-                Err(error) => trace!("exits: {}", with_causes(&error)),
+                Err(error) => log.add(format!("exits: {}", with_causes(&error))),
             }
         };
         self.process = Some((kernel::spawn(self.host, &format!("node {}", self.host), main), stop));
@@ -122,12 +138,23 @@ impl Node {
 
     /// Sends `SIGTERM`, and waits for the end.
     pub(crate) fn stop(&self) {
-        self.stop_by(Stop::Signal(Duration::ZERO));
+        self.request(Stop::Signal);
+        self.await_end();
     }
 
-    pub(crate) fn stop_by(&self, how: Stop) {
+    /// Stops it without a drain.
+    pub(crate) fn shut_down(&self) {
+        self.request(Stop::Shutdown);
+        self.await_end();
+    }
+
+    /// Does not wait.
+    pub(crate) fn request(&self, stop: Stop) {
         // It may have ended already.
-        self.process.iter().for_each(|(_, stop)| _ = stop.send(how));
+        self.process.iter().for_each(|(_, stops)| _ = stops.send(stop));
+    }
+
+    pub(crate) fn await_end(&self) {
         until(|| self.pid().map_or(Ok(()), |_| Err(format!("node {} does not stop", self.host))));
     }
 
@@ -158,6 +185,9 @@ impl Node {
 
     /// From its `--peers`, `--join` and `--standby`.
     fn membership(&self) -> Membership {
+        if let Some(membership) = &self.other_membership {
+            return membership.clone();
+        }
         let Some(own) = self.position() else { return Membership::Standby { controllers: self.name_servers() } };
         let peers = Peers { addresses: self.addresses_of(self.set), own };
         match (self.plan.is_cluster(), self.has_name_server()) {
@@ -189,16 +219,17 @@ impl Node {
             fs: self.disk.mount(),
             message_clock: None,
         };
-        Process { config, limits }
+        Process { config, limits, log: self.log.clone() }
     }
 
     fn name_server_config(&self, first: &BrokerConfig) -> NameServerConfig {
+        let log = self.log.clone();
         NameServerConfig {
             outside_port: self.plan.has_outside.then_some(outside::NAME_SERVER_PORT),
-            on_event: EventListener::new(|event: Event| {
+            on_event: EventListener::new(move |event: Event| {
                 let text = event.into_text();
                 LEADER_CHANGES.fetch_add(text.contains("have a new leader").into(), Ordering::Relaxed);
-                kernel::trace(&text);
+                log.add(text);
             }),
             ..NodeConfig::name_server_beside(first, NAME_SERVER_PORT)
         }
@@ -244,7 +275,7 @@ impl Node {
         if self.plan.layout.has_users {
             text += &security_settings(self.flags);
         }
-        text
+        text + "\n" + &self.settings
     }
 
     /// Adds a listener, and limits of retention that are too small for a `broker.conf`.
@@ -257,9 +288,9 @@ impl Node {
             config.store.retention.file_reserved_time = Duration::from_secs(2);
             config.store.retention.delete_when = (0..24).collect();
         }
-        let (name, stalled) = (config.broker_name.clone(), Arc::clone(&self.stalled));
+        let (name, stalled, log) = (config.broker_name.clone(), Arc::clone(&self.stalled), self.log.clone());
         config.events = EventSink::new(move |event| {
-            trace!("{name}: {event}");
+            log.add(format!("{name}: {event}"));
             match event {
                 BrokerEvent::ServiceStalled { service, .. } => _ = stalled.lock().insert(service),
                 BrokerEvent::ServiceRecovered { service } => _ = stalled.lock().remove(service),

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use rocketmq_codec::request_code::CONTROLLER_GET_STATUS;
-
-use crate::client::{Attempt, Connection, METRICS_PORT, NAME_SERVER_PORT, until};
+use crate::client::{Attempt, Connection, METRICS_PORT, until};
 use crate::faults::{Faults, replace_disk};
 use crate::kernel::network::address;
 use crate::kernel::random::{millis, one_in};
@@ -52,8 +50,7 @@ fn expect_in_sync(hosts: &[Host]) {
 }
 
 fn expect_to_count(faults: &mut Faults<'_>, host: Host) {
-    let status = until(|| Connection::open(address(host, NAME_SERVER_PORT)).call(CONTROLLER_GET_STATUS, &[], &[], &[]));
-    let state = status.json()["state"].take();
+    let state = until(|| faults.cluster.controller_status(host))["state"].take();
     assert!(state == "leader" || state == "follower", "node {host} passes its probe, but its controller is {state}");
     assert!(until(|| faults.cluster.is_complete(host)), "node {host} passes its probe, but lacks messages");
 }

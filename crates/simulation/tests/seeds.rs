@@ -78,6 +78,152 @@ mod scenario {
     fn a_restored_set_follows_what_has_changed_before_it_joins_again() {
         run("restored-sets");
     }
+
+    #[test]
+    fn the_first_site_gets_back_a_topic_whose_deletion_its_standby_has_missed() {
+        run("missed-deletion");
+    }
+
+    mod clocks {
+        use super::run;
+
+        #[test]
+        fn drifted_clocks_go_by_the_middle_one_and_after_a_common_step_by_the_new_time() {
+            run("drifted-clocks");
+        }
+
+        #[test]
+        fn a_master_hands_over_at_a_signal_although_all_clocks_have_drifted_apart() {
+            run("drain-with-drifted-clocks");
+        }
+
+        #[test]
+        fn clocks_that_disagree_let_sends_go_on_and_make_nothing_expire_or_arrive_early() {
+            run("disputed-clocks");
+        }
+
+        #[test]
+        fn the_clock_of_one_replica_group_does_not_bring_back_a_deleted_topic() {
+            run("deletion-behind-clock");
+        }
+    }
+
+    mod elections {
+        use super::run;
+
+        #[test]
+        fn a_replica_that_loses_power_as_it_is_elected_is_replaced_and_takes_no_message_with_it() {
+            run("power-cut-at-election");
+        }
+
+        #[test]
+        fn a_master_that_cannot_create_its_next_file_hands_over() {
+            run("unwritable-log");
+        }
+
+        #[test]
+        fn a_master_that_cannot_create_a_queue_hands_over() {
+            run("unwritable-queue");
+        }
+    }
+
+    mod identities {
+        use super::run;
+
+        #[test]
+        fn nodes_that_start_without_their_log_do_not_erase_the_one_that_has_it() {
+            run("lost-logs");
+        }
+
+        #[test]
+        fn a_node_that_took_messages_without_its_peers_does_not_start_with_them() {
+            run("ran-alone");
+        }
+
+        #[test]
+        fn the_controllers_report_a_removed_replica_that_returns() {
+            run("removed-replica");
+        }
+
+        #[test]
+        fn two_empty_nodes_wait_for_the_third_from_which_an_operator_recovers_the_cluster() {
+            run("two-empty-nodes");
+        }
+
+        #[test]
+        fn every_machine_can_be_replaced_in_turn() {
+            run("replaced-machines");
+        }
+
+        #[test]
+        fn a_directory_of_another_cluster_is_refused_and_keeps_its_messages() {
+            run("foreign-directory");
+        }
+
+        #[test]
+        fn a_slave_does_not_truncate_for_another_clusters_master_at_the_address_of_its_own() {
+            run("foreign-master");
+        }
+
+        #[test]
+        fn a_single_broker_that_gets_peers_is_the_first_master_even_if_it_starts_last() {
+            run("single-broker-gets-peers");
+        }
+
+        #[test]
+        fn a_single_broker_keeps_its_messages_in_a_cluster_whose_retention_has_passed_them() {
+            run("single-broker-behind-retention");
+        }
+
+        #[test]
+        fn a_controller_that_could_not_write_goes_on_once_it_can() {
+            run("unwritable-controller");
+        }
+
+        #[test]
+        fn an_isolated_name_server_lists_its_own_master_as_a_slave() {
+            run("isolated-name-server");
+        }
+    }
+
+    mod retention {
+        use super::run;
+
+        #[test]
+        fn a_replica_that_retention_has_passed_and_an_empty_one_get_the_archive() {
+            run("archive-for-newcomers");
+        }
+
+        #[test]
+        fn a_slave_that_is_cut_off_while_a_retention_is_raised_keeps_its_log() {
+            run("retention-raised-without-slave");
+        }
+
+        #[test]
+        fn a_master_that_is_cut_off_while_a_retention_is_raised_keeps_its_log() {
+            run("retention-raised-without-master");
+        }
+
+        #[test]
+        fn a_replica_without_the_archive_joins_only_if_sends_need_it_and_leads_only_once_it_has_it() {
+            run("lacking-archive");
+        }
+
+        #[test]
+        fn a_returned_replica_serves_the_lite_messages_of_an_object_that_it_copies_again() {
+            run("lite-object-copied-again");
+        }
+
+        #[test]
+        fn a_returned_replica_serves_the_lite_messages_of_an_object_that_it_copied_before_a_restart() {
+            run("lite-object-copied-before-restart");
+        }
+
+        #[test]
+        fn a_returned_replica_serves_the_lite_messages_that_its_cutoff_had_hidden() {
+            run("lite-object-hidden-in-part");
+        }
+    }
 }
 
 mod slow {

@@ -31,7 +31,7 @@ pub(super) fn take_over(standby: &mut Node) {
 }
 
 /// Makes a node of the lost site a standby of the cluster that has taken over.
-pub(super) fn rejoin(node: &mut Node, take_overs: Vec<Vec<u8>>) {
+pub(crate) fn rejoin(node: &mut Node, take_overs: Vec<Vec<u8>>) {
     let fs = node.disk.mount();
     let configs = node.broker_configs();
     kernel::run(node.host, "rejoin", move || {
@@ -41,12 +41,12 @@ pub(super) fn rejoin(node: &mut Node, take_overs: Vec<Vec<u8>>) {
             rocketmq_broker::rejoin(config.store, position, &fs, &clocks()).unwrap();
         }
     });
-    node.disk.list(controller_directory(Path::new(STORE))).iter().for_each(|path| node.disk.remove(path));
+    node.disk.remove_all(controller_directory(Path::new(STORE)));
     node.set = node.set.at_other_site();
 }
 
 /// What `site rejoin` asks of the brokers of the new site.
-pub(super) fn read_take_overs(cluster: &Cluster) -> Attempt<Vec<Vec<u8>>> {
+pub(crate) fn read_take_overs(cluster: &Cluster) -> Attempt<Vec<Vec<u8>>> {
     let mut take_overs = Vec::new();
     for (_, broker) in cluster.brokers() {
         let mut client = Client::new(cluster.plan, Some(broker));

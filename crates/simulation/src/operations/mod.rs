@@ -3,12 +3,12 @@
 
 pub(crate) mod access;
 pub(crate) mod administrator;
-mod commands;
+pub(crate) mod commands;
 mod messages;
 mod reach;
 pub(crate) mod settings;
 pub(crate) mod sites;
-mod topics;
+pub(crate) mod topics;
 
 use std::time::Duration;
 

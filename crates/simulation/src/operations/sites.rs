@@ -61,7 +61,7 @@ pub(super) fn lose_first_site(mut first: Cluster, access: &Access, administrator
 }
 
 /// A planned take-over, which loses nothing. Nobody may change the cluster meanwhile.
-pub(super) fn move_back(mut second: Cluster, access: &Access) -> Cluster {
+pub(crate) fn move_back(mut second: Cluster, access: &Access) -> Cluster {
     trace!("WORKLOAD a move back");
     await_standbys(&second);
     let standbys = stop_standbys(&mut second);

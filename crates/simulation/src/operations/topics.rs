@@ -24,7 +24,7 @@ pub(super) struct Topics {
     serial: u64,
 }
 
-pub(super) fn delete(client: &mut Client, topic: &str) -> Attempt {
+pub(crate) fn delete(client: &mut Client, topic: &str) -> Attempt {
     trace!("deletes the topic {topic}");
     client.call(DELETE_TOPIC_IN_BROKER, &[("topic", &topic)], &[]).map(drop)
 }

@@ -61,7 +61,7 @@ impl Message {
         Self { name, code: SEND_BATCH_MESSAGE, topic: first.topic.clone(), body, properties: String::new(), ..*first }
     }
 
-    pub(super) fn with(mut self, property: &str, value: impl Display) -> Self {
+    pub(crate) fn with(mut self, property: &str, value: impl Display) -> Self {
         properties::set(&mut self.properties, property, &value.to_string());
         self
     }

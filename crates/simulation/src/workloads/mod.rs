@@ -53,7 +53,8 @@ pub(crate) fn create_topic(client: &mut Client, topic: &str, queues: usize, attr
     create_topic_with(client, topic, queues, &format!("+retention.ms=86400000{window}{attributes}"))
 }
 
-fn create_topic_with(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
+/// With exactly these attributes.
+pub(crate) fn create_topic_with(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
     let fields: &Fields<'_> = &[
         ("topic", &topic),
         ("readQueueNums", &queues),
