@@ -70,7 +70,8 @@ const KINDS: [Kind; 31] = [
     ("a log that stays slow", |plan| plan.is_plain_cluster() && plan.sync_flush, slow_down_log),
     ("a start on slow disks", Plan::is_plain_cluster, start_on_slow_disks),
     ("a disk that hangs", Plan::is_plain_cluster, hang_disk),
-    ("a failing disk", Plan::is_plain, fail_disk),
+    // A full disk that refuses a copy to the archive loses those messages (internals/storage.md).
+    ("a failing disk", |plan| plan.is_plain() && !plan.has_small_disk, fail_disk),
     ("a full disk", |plan| plan.is_plain() && !plan.expires, fill_disk),
     ("a damaged file", Plan::is_plain, damage_file),
     ("an empty disk", Plan::is_cluster, replace_disk),
