@@ -21,7 +21,7 @@ export interface Features {
   readonly maxRetryDelayMs?: number
 }
 
-/** The features in the response to a heartbeat. Brokers up to 5dd27e00 respond as Apache's 5.x does. */
+/** The features in the response to a heartbeat. Brokers up to 0.5.0 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
   if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, checksOrder: false, isOwn: false }
   const { sharedSends, checksOrder, wireCompression, maxRetryDelayMs } = extFields
