@@ -112,6 +112,11 @@ mod scenario {
         use super::run;
 
         #[test]
+        fn controllers_on_slow_disks_stop_replacing_their_leader() {
+            run("slow-controller-disks");
+        }
+
+        #[test]
         fn a_replica_that_loses_power_as_it_is_elected_is_replaced_and_takes_no_message_with_it() {
             run("power-cut-at-election");
         }
@@ -265,11 +270,6 @@ mod slow {
     #[test]
     fn slow_cpus_cost_neither_the_controllers_their_leader_nor_the_master_its_role() {
         run_seeds(1..=1, &["--fault", "slow CPUs"]);
-    }
-
-    #[test]
-    fn controllers_on_slow_disks_find_a_leader() {
-        run_seeds(1..=1, &["--fault", "a start on slow disks"]);
     }
 
     #[test]

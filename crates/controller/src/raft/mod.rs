@@ -54,6 +54,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 const HEARTBEAT_LATE_AFTER: Duration = Duration::from_millis(400);
 /// How often the time is read while heartbeats are late.
 const LATE_READING_INTERVAL: Duration = Duration::from_millis(50);
+/// A leader that has committed nothing for this long has done the writes that waited for its election.
+const SETTLED_AFTER: Duration = Duration::from_secs(5);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Less than the 3 s for which Apache's brokers wait.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -335,20 +337,33 @@ impl Consensus {
 
     /// Slows Raft down while its terms pass without a leader that commits anything. An election needs syncs and round
     /// trips, and on a busy machine the next one would otherwise interrupt it, again and again.
+    ///
+    /// Raft stays slow until the leader has done the writes that have waited for it. They take as long as those of the
+    /// election, so at the usual pace one of them would cost the leader its lease.
     async fn back_off(self: Arc<Self>, raft: Raft<Types, Storage>) {
         let first_term = self.greeting().voted_for.term;
         let (mut votes, mut metrics) = (raft.server_metrics(), raft.metrics());
+        let progress_in = |metrics: &RaftMetrics<Types>| (metrics.current_term, metrics.last_applied);
+        // The last term with a working leader before Raft was slowed down.
+        let mut slow_after = None;
         loop {
-            let failed_elections = {
-                let metrics = metrics.borrow_watched();
-                let working_term = metrics.last_applied.map_or(0, |entry| entry.leader_id.term).max(first_term);
-                // The election of the current term may still succeed.
-                metrics.current_term.saturating_sub(working_term + 1)
-            };
+            let progress @ (term, applied) = progress_in(&metrics.borrow_watched());
+            let working_term = applied.map_or(0, |entry| entry.leader_id.term).max(first_term);
+            let last_good_term = slow_after.unwrap_or(working_term);
+            // The election of the current term may still succeed.
+            let failed_elections = term.saturating_sub(last_good_term + 1);
             self.time.back_off(failed_elections);
-            let changed = if failed_elections == 0 { votes.changed().await } else { metrics.changed().await };
-            if changed.is_err() {
-                return;
+            if failed_elections == 0 {
+                let Ok(()) = votes.changed().await else { return };
+                continue;
+            }
+            slow_after = Some(last_good_term);
+            let has_moved = metrics.wait_until(|metrics| progress_in(metrics) != progress);
+            match tokio::time::timeout(SETTLED_AFTER, has_moved).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(_)) => return,
+                Err(_) if working_term == term => slow_after = None,
+                Err(_) => {}
             }
         }
     }

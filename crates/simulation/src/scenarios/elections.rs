@@ -1,4 +1,4 @@
-//! A master's disk refuses a file, or a replica loses its power in the moment of its election.
+//! A disk refuses a file or is slow, or a replica loses its power in the moment of its election.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use crate::client::until;
 use crate::cluster::Cluster;
 use crate::kernel::{self, random};
 use crate::layout::Layout;
+use crate::node::Node;
 use crate::plan::Plan;
 
 const ORDERS: &str = "Orders";
@@ -56,6 +57,27 @@ pub(super) fn unwritable_queue() {
     cluster.node(master).disk.refuse_to_open(&format!("consumequeue/{ORDERS}"));
     send(&cluster, ORDERS, "a");
     assert!(cluster.node(master).log.has(&["this replica cannot create a queue", "leaves the master role"]));
+}
+
+/// Controllers whose writes take as long as a leader's lease do not go on replacing their leader.
+pub(super) fn slow_controller_disks() {
+    const STARTS: usize = 12;
+    const LIMIT: Duration = Duration::from_secs(30);
+
+    let mut cluster = start(Plan::fixed(Layout::PLAIN));
+    for _ in 0..STARTS {
+        cluster.nodes.iter().for_each(Node::kill);
+        for node in &mut cluster.nodes {
+            node.disk.behavior.lock().slow = Some(("controller", 300..400));
+            node.start();
+        }
+        let started = kernel::now();
+        until(|| cluster.epochs());
+        let took = kernel::now() - started;
+        assert!(took < LIMIT, "the controllers have needed {took:?} to find a leader that works");
+        cluster.nodes.iter().for_each(|node| node.disk.behavior.lock().slow = None);
+        cluster.settle();
+    }
 }
 
 fn start(plan: Plan) -> Cluster {

@@ -34,6 +34,7 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("disputed-clocks", clocks::disputed),
     ("deletion-behind-clock", clocks::deletion_behind_clock),
     ("power-cut-at-election", elections::power_cut_at_election),
+    ("slow-controller-disks", elections::slow_controller_disks),
     ("unwritable-log", elections::unwritable_log),
     ("unwritable-queue", elections::unwritable_queue),
     ("lost-logs", identities::lost_logs),
