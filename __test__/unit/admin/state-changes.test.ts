@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, NotSupportedError } from '../../../ts/index.js'
-import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const MASTER = 'master:1'
@@ -75,6 +75,21 @@ describe('a node from before 0.6.0', () => {
     assert.deepEqual(
       outdatedBrokers.map(({ address }) => address),
       [SLAVE, STANDBY]
+    )
+  })
+
+  it('passes no setting on as a master, so its slave gets that directly', async () => {
+    const remoting = clusterWith({ earlier: MASTER })
+    remoting.answers.set(RequestCode.CHANGE_CLUSTER_STATE, () => ({ code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED }))
+    remoting.answers.set(RequestCode.GET_BROKER_CONFIG, ({ address }) => ({
+      body: Buffer.from(`asyncLearner=${address === STANDBY}\nfileReservedTime=720`)
+    }))
+    await using admin = await started(remoting)
+    const { outdatedBrokers } = await admin.cluster.updateSettings({ fileReservedTime: '720' })
+    assert.deepEqual(addressesOf(remoting, RequestCode.UPDATE_BROKER_CONFIG), [MASTER, SLAVE])
+    assert.deepEqual(
+      outdatedBrokers.map(({ address }) => address),
+      [STANDBY]
     )
   })
 

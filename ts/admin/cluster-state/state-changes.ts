@@ -146,7 +146,8 @@ class Delivery {
     if (slaves.length === 0) return slaves
     const isOurs = await isNative(this.requests, master, this.where)
     // Only a keeper has quotas and settings of the cluster, so a caller that could change them may just not ask for it.
-    const areCopied = this.change.isOfUsers ? isOurs === true : error !== undefined && isOurs !== false
+    const mayHaveKeeper = error !== undefined && !(error instanceof BelowFloorError) && isOurs !== false
+    const areCopied = this.change.isOfUsers ? isOurs === true : mayHaveKeeper
     if (!areCopied) return slaves
     if (error !== undefined) this.#outdated.push(...slaves.map(slave => unknown(slave, error)))
     return []
