@@ -4,6 +4,7 @@ import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue, compareText } from '../../message/message-queue.js'
+import type { ListedLiteTopic } from '../../remoting/bodies.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import { readLiteGroupInfo, readParentInfo } from '../groups/lite-groups.js'
@@ -181,7 +182,15 @@ export class LiteTopicAdmin {
     const { prefix, after, group, byLag } = options
     const fields = { topic, prefix, after, group, byLag, maxCount }
     const { total, liteTopics } = await this.#requests.call(address, RequestCode.LIST_LITE_TOPICS, { fields }, options)
-    return { total, liteTopics: liteTopics.map(({ name, ...figures }) => ({ name, brokerName, ...figures })) }
+    const withBroker = ({ name, minOffset, maxOffset, lastTimestamp, lag }: ListedLiteTopic): LiteTopicStats => ({
+      name,
+      brokerName,
+      minOffset,
+      maxOffset,
+      lastTimestamp,
+      lag
+    })
+    return { total, liteTopics: liteTopics.map(withBroker) }
   }
 
   /** All that Apache's broker can list. */
