@@ -1,4 +1,5 @@
 /** What works today, and fails later unless somebody acts. */
+import { STEPS_BELOW_FLOOR } from '../admin/cluster-state/state-copies.js'
 import { type RuntimeInfo, isNativeBroker } from '../admin/servers/runtime-info.js'
 import { localTime, span } from '../format.js'
 import type { Finding } from './finding.js'
@@ -83,5 +84,14 @@ export function mixedVersions(
   }
   if (addresses.size < 2) return []
   const listed = [...addresses].map(([version, at]) => `${version} at ${at.join(', ')}`).join('; ')
-  return [warning(`the brokers run different versions of this package: ${listed}`, 'finish the upgrade')]
+  const what = `the brokers run different versions of this package: ${listed}`
+  const runtimes = brokers.map(({ runtime }) => runtime)
+  const hasFloor = runtimes.some(({ protocolLevel }) => protocolLevel !== undefined)
+  if (!hasFloor || !runtimes.some(isBelowFloor)) return [warning(what, 'finish the upgrade')]
+  return [fault(what, `a release before 0.6.0 cannot run beside 0.7.0 or later: ${STEPS_BELOW_FLOOR}`)]
+}
+
+/** 0.6.0 is the first release that knows the keeper. */
+function isBelowFloor(runtime: RuntimeInfo): boolean {
+  return isNativeBroker(runtime) && runtime.stateKeeper === undefined
 }

@@ -92,6 +92,13 @@ describe('doctor', () => {
     assert.match(stderr, /fileReservedTime changed for the cluster/)
   })
 
+  it('advises finishing an upgrade only if it has begun at 0.6.0 or later', () => {
+    const upgraded = node('a:1', { packageVersion: '0.7.0', protocolLevel: '7', stateKeeper: 'broker-a' })
+    const adviceBeside = (runtime: object) => JSON.stringify(mixedVersions([upgraded, node('b:1', runtime)]))
+    assert.match(adviceBeside({ packageVersion: '0.6.0', stateKeeper: 'broker-a' }), /finish the upgrade/)
+    assert.match(adviceBeside({ packageVersion: '0.1.0' }), /upgrade every node to 0\.6\.0 first/)
+  })
+
   it("warns of different versions of this package, but not of Apache's brokers beside it", () => {
     const current = [node('a:1', { packageVersion: '1.0.0' }), { address: 'apache:1', runtime: {} }]
     assert.deepEqual(mixedVersions(current), [])

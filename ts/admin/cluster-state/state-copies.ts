@@ -9,12 +9,14 @@ import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requ
 /** For a replica that its controller takes for dead, so that it does not hold up every change. */
 const DEAD_TIMEOUT_MS = 500
 
+/** What to do about a node from before 0.6.0. */
+export const STEPS_BELOW_FLOOR = 'upgrade every node to 0.6.0 first, or stop all nodes and start them on this release'
+
 /** A node is of a release that knows no keeper. */
 export class BelowFloorError extends NotSupportedError {
   constructor(address: string) {
     super(
-      `the broker at ${address} runs a release before 0.6.0, which has no state of the cluster; upgrade every node to ` +
-        '0.6.0 first, or stop all nodes and start them on this release'
+      `the broker at ${address} runs a release before 0.6.0, which has no state of the cluster; ${STEPS_BELOW_FLOOR}`
     )
   }
 }
