@@ -152,8 +152,8 @@ export declare class NativeNode {
   /** `null` if it has stopped or has no controller. */
   runningTime(): NativeRunningTime | null
   /**
-   * Hands its masters over, and waits up to `clients_timeout_ms` for Apache's clients. `on_waiting` gets what it waits
-   * for, whenever that changes.
+   * Hands its masters over, and waits up to `clients_timeout_ms` for Apache's clients. `on_waiting` gets what it
+   * waits for, whenever that changes.
    */
   drain(clientsTimeoutMs: number, onWaiting: (arg: string) => void): Promise<NativeDrained>
   /** Stops it gracefully. */
@@ -648,8 +648,8 @@ export declare function planGroups(conf: string, count: number): Array<NativeGro
 export declare const PORT_STRIDE: number
 
 /**
- * Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
- * a line of.
+ * Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says
+ * what it is a line of.
  */
 export declare function readBrokerConf(conf: string, file?: string | undefined | null): NativeBrokerConf
 

@@ -21,8 +21,8 @@ export function storedGroups(dataDir: string): number[] {
 }
 
 /**
- * How many of the `wanted` groups a node runs. Without replication, a restored directory runs all of its groups, each as
- * a single broker.
+ * How many of the `wanted` groups a node runs. Without replication, a restored directory runs all of its groups, each
+ * as a single broker.
  *
  * @throws ConfigError if the node has the data of more groups
  */

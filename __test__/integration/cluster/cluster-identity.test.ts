@@ -1,6 +1,6 @@
 /**
- * Directories that are copied or restored, which a node recognizes by the creation times of real files, and name servers
- * that run without brokers. The simulation's scenarios have empty directories, and those of another cluster.
+ * Directories that are copied or restored, which a node recognizes by the creation times of real files, and name
+ * servers that run without brokers. The simulation's scenarios have empty directories, and those of another cluster.
  */
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'

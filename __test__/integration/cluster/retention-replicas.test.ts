@@ -1,4 +1,6 @@
-/** Retention and purges on slaves and after a failover. The simulation's scenarios have replicas that lack the archive. */
+/**
+ * Retention and purges on slaves and after a failover. The simulation's scenarios have replicas that lack the archive.
+ */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, type Cluster, startCluster } from '../../../ts/index.js'

@@ -14,8 +14,8 @@ use crate::state::Group;
 const TIMEOUT: Duration = Duration::from_millis(750);
 
 impl Node {
-    /// Lets the replicas hold new requests and finish those in flight, so that none fails. Only a courtesy: Apache's brokers
-    /// refuse it, and the election is safe without it.
+    /// Lets the replicas hold new requests and finish those in flight, so that none fails. Only a courtesy: Apache's
+    /// brokers refuse it, and the election is safe without it.
     pub(crate) async fn prepare_hand_over(&self, broker_name: &str, group: &Group) {
         let is_fit = |id: &i64| {
             let status = self.liveness().status(broker_name, *id);

@@ -155,8 +155,8 @@ impl NativeNode {
         Some(NativeRunningTime { clock: Arc::downgrade(&threads.real_time), controller_time: controller.time(), probe })
     }
 
-    /// Hands its masters over, and waits up to `clients_timeout_ms` for Apache's clients. `on_waiting` gets what it waits
-    /// for, whenever that changes.
+    /// Hands its masters over, and waits up to `clients_timeout_ms` for Apache's clients. `on_waiting` gets what it
+    /// waits for, whenever that changes.
     #[napi(catch_unwind, ts_return_type = "Promise<NativeDrained>")]
     pub fn drain<'env>(
         &self,

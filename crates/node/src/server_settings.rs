@@ -113,8 +113,8 @@ pub struct NativeBrokerConf {
     pub outside_host: Option<String>,
 }
 
-/// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
-/// a line of.
+/// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says
+/// what it is a line of.
 #[napi(catch_unwind)]
 pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrokerConf> {
     let parsed = BrokerConfigFile::parse(&conf).map_err(|error| match file {

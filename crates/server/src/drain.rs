@@ -1,6 +1,7 @@
 //! When a node that is being drained may stop. The controller moves its masters, and the drain mostly waits for that.
 //!
-//! [`Drain`] makes the decisions, without I/O. A node uses it before its own stop, and the `drain` command from outside.
+//! [`Drain`] makes the decisions, without I/O. A node uses it before its own stop, and the `drain` command from
+//! outside.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -12,7 +12,10 @@ import { waitsForBroker } from './failover.js'
  * @packageDocumentation
  */
 
-/** A broker up to 0.5.0 delays a send over its quota by up to 2 s. With less time left, an attempt could be stored and time out. */
+/**
+ * A broker up to 0.5.0 delays a send over its quota by up to 2 s. With less time left, an attempt could be stored and
+ * time out.
+ */
 const QUOTA_ATTEMPT_MS = 2_250
 
 /** How the caller gets the result of a send. */

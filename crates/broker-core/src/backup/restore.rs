@@ -1,4 +1,5 @@
-//! Makes the store of a single broker from a [backup](super::source), in the steps in which a new slave copies its master.
+//! Makes the store of a single broker from a [backup](super::source), in the steps in which a new slave copies its
+//! master.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};

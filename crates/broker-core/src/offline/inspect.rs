@@ -1,4 +1,5 @@
-//! `store verify` and `store rebuild` for a stopped broker: first the store's files, then those of every [state](crate::role::states).
+//! `store verify` and `store rebuild` for a stopped broker: first the store's files, then those of every
+//! [state](crate::role::states).
 
 use std::sync::{Arc, mpsc};
 

@@ -1,5 +1,5 @@
-//! Store timestamps never decrease, so after the wall clock is set back they lie in the future, and a delay counted from
-//! them would be too long by the size of the step. This notes what the clock showed meanwhile.
+//! Store timestamps never decrease, so after the wall clock is set back they lie in the future, and a delay counted
+//! from them would be too long by the size of the step. This notes what the clock showed meanwhile.
 
 use std::collections::BTreeMap;
 

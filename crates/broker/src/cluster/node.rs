@@ -36,8 +36,8 @@ pub(crate) struct Node {
     pub(crate) fs: Arc<dyn Fs>,
     /// The broker's main event loops, which never wait for the disk.
     pub(crate) loops: Arc<EventLoops>,
-    /// Whether a slave has connected to this process. What the store records of slaves would not do: a master whose slave
-    /// was retired would wait for that slave's copy of a damaged record for ever.
+    /// Whether a slave has connected to this process. What the store records of slaves would not do: a master whose
+    /// slave was retired would wait for that slave's copy of a damaged record for ever.
     pub(crate) was_linked_since_start: AtomicBool,
     /// The last run that the controller has recorded.
     pub(crate) registered_run: watch::Sender<Option<u64>>,

@@ -33,8 +33,9 @@ pub(super) enum Step {
         voters: BTreeSet<NodeId>,
         seeds: BTreeMap<String, i64>,
     },
-    /// Runs as a node that may have voted and stored entries before. Whatever it confirmed then is known to one of its peers, so it
-    /// takes on their highest vote, and supports no candidate, not even itself, whose log ends before `floor`.
+    /// Runs as a node that may have voted and stored entries before. Whatever it confirmed then is known to one of its
+    /// peers, so it takes on their highest vote, and supports no candidate, not even itself, whose log ends before
+    /// `floor`.
     Resume {
         voted_for: LeaderId,
         floor: Option<LogId>,
@@ -196,7 +197,8 @@ pub(super) fn may_support(floor: Option<LogId>, last_log_id: Option<LogId>) -> b
 /// What a leader does about its peers.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Reform {
-    /// Gives an id to a cluster whose data is from before 0.4.0. Every peer has to respond, so none still runs that release.
+    /// Gives an id to a cluster whose data is from before 0.4.0. Every peer has to respond, so none still runs that
+    /// release.
     Identify,
     AddLearner(NodeId, String),
     RemoveLearner(NodeId),

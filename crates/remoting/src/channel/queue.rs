@@ -142,7 +142,8 @@ impl<R> Queue<R> {
         Some((ticket, &mut self.requests.get_mut(&ticket)?.request))
     }
 
-    /// Notes that the requests from `ticket` up to the next held one of its subqueue have waited for that ticket until now.
+    /// Notes that the requests from `ticket` up to the next held one of its subqueue have waited for that ticket until
+    /// now.
     pub fn note_ready(&mut self, ticket: Ticket, now_ms: u64) {
         let rest = self.requests.range_mut(ticket..Ticket { number: u64::MAX, ..ticket });
         for (_, queued) in rest.take_while(|(_, queued)| !queued.content.is_held()) {

@@ -153,8 +153,8 @@ pub(super) fn lite_object_hidden_in_part() {
     return_with_expired_lite_messages(2, |_| ());
 }
 
-/// A replica has let `expired` of three archived messages of a lite topic expire, under an outdated retention. It has to
-/// serve all of them again.
+/// A replica has let `expired` of three archived messages of a lite topic expire, under an outdated retention. It has
+/// to serve all of them again.
 fn return_with_expired_lite_messages(expired: usize, after_copy: fn(&mut Node)) {
     let mut cluster = start_with_short_log("");
     set_topic(&cluster, PARENT, &format!("{},+message.type=LITE", retention(DAY_MS)));
