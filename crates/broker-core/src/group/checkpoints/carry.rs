@@ -20,13 +20,14 @@ const MIN_TIMER_COPY_MS: i64 = 5_000;
 pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool> {
     let (store, window) = (&writer.store, REPLAY_RECORDS + 8 * state.in_flight.len() as i64);
     for (index, start) in state.log.replay_starts(&state.in_flight).into_iter().enumerate() {
-        let lane = &state.log.lanes[index];
-        let keep_from = if start == lane.next {
+        let revive_queue = &state.log.revive_queues[index];
+        let keep_from = if start == revive_queue.next {
             continue;
-        } else if is_before(store, &lane.topic, lane.queue_id, start, store.wanted_log_start())? {
-            first_offset_from(store, &lane.topic, lane.queue_id, store.wanted_log_start())?.min(lane.next)
-        } else if lane.next - start > window {
-            lane.next - window
+        } else if is_before(store, &revive_queue.topic, revive_queue.queue_id, start, store.wanted_log_start())? {
+            first_offset_from(store, &revive_queue.topic, revive_queue.queue_id, store.wanted_log_start())?
+                .min(revive_queue.next)
+        } else if revive_queue.next - start > window {
+            revive_queue.next - window
         } else {
             continue;
         };
@@ -40,10 +41,10 @@ pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool>
 /// Prepares the directory for whichever broker opens it next. Apache's revives each queue strictly in order, so a checkpoint that is due
 /// in an hour would hold up all later ones. It gets a copy in the timer wheel instead, and a record in the queue that only this broker reads.
 pub(super) fn hand_over(writer: &Writer, state: &mut State) -> Result<(), Refusal> {
-    for lane in 0..state.log.lanes.len() {
-        let end = state.log.lanes[lane].next;
-        for checkpoints in state.in_flight.before(lane, end, usize::MAX).chunks(CHUNK) {
-            carry(writer, state, lane, checkpoints.to_vec(), true)?;
+    for revive_queue in 0..state.log.revive_queues.len() {
+        let end = state.log.revive_queues[revive_queue].next;
+        for checkpoints in state.in_flight.before(revive_queue, end, usize::MAX).chunks(CHUNK) {
+            carry(writer, state, revive_queue, checkpoints.to_vec(), true)?;
         }
     }
     Ok(())
@@ -52,7 +53,7 @@ pub(super) fn hand_over(writer: &Writer, state: &mut State) -> Result<(), Refusa
 fn carry(
     writer: &Writer,
     state: &mut State,
-    lane: usize,
+    revive_queue: usize,
     mut checkpoints: Vec<PopCheckpoint>,
     to_timers: bool,
 ) -> Result<(), Refusal> {
@@ -67,16 +68,16 @@ fn carry(
         if to_timers && config.timer_wheel_enable && timer_range.contains(&left_ms) && checkpoint.timer_copy().is_none()
         {
             // First, so that no record claims a copy that a crash has lost.
-            records.timer_copy(log, lane, checkpoint, now_ms + left_ms)?;
+            records.timer_copy(log, revive_queue, checkpoint, now_ms + left_ms)?;
             checkpoint.set_timer_copy(Some(now_ms + left_ms));
         }
-        records.checkpoint(log, lane, checkpoint, invisible_time, None)?;
+        records.checkpoint(log, revive_queue, checkpoint, invisible_time, None)?;
     }
     let stored = records.store()?;
     for checkpoint in checkpoints {
         in_flight.end(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, u32::MAX);
         let is_replayed = checkpoint.timer_copy().is_some();
-        in_flight.insert(Place { is_replayed, ..log.place(lane) }, checkpoint);
+        in_flight.insert(Place { is_replayed, ..log.place(revive_queue) }, checkpoint);
     }
     log.skip(&stored);
     Ok(())

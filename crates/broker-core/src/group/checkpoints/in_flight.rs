@@ -184,7 +184,7 @@ fn indexes(bits: u32) -> impl Iterator<Item = u32> {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Place {
     /// Its queue of the revive topic.
-    pub(super) lane: usize,
+    pub(super) revive_queue: usize,
     /// The record is at this offset or after it.
     pub(super) offset: i64,
     /// It was read from the topic, so Apache's broker may have left acks for it in the timer wheel.
@@ -209,7 +209,7 @@ pub(super) struct InFlight {
     blocks: Vec<Block>,
     /// The blocks that are empty.
     free: Vec<u32>,
-    /// The block that takes new checkpoints, by lane and whether they are replayed.
+    /// The block that takes new checkpoints, by revive queue and whether they are replayed.
     filling: HashMap<(usize, bool), u32>,
     /// Key hash and block of every checkpoint. A tree never stalls a pop to rehash.
     index: BTreeSet<(u32, u32)>,
@@ -274,18 +274,18 @@ impl InFlight {
             .find_map(|(_, id)| Some((*id, self.blocks[*id as usize].checkpoints.iter().position(has_key)?)))
     }
 
-    /// An open checkpoint with its lane.
+    /// An open checkpoint with its revive queue.
     pub(super) fn find(&self, name: &SourceName, start_offset: i64, pop_time: i64) -> Option<(usize, &PopCheckpoint)> {
         let (id, at) = self.locate(name, start_offset, pop_time)?;
         let block = &self.blocks[id as usize];
-        Some((block.place.lane, &block.checkpoints[at]))
+        Some((block.place.revive_queue, &block.checkpoints[at]))
     }
 
-    /// Adds a checkpoint whose key is not in use. Its place is not before that of the lane's previous one.
+    /// Adds a checkpoint whose key is not in use. Its place is not before that of the revive queue's previous one.
     pub(super) fn insert(&mut self, place: Place, mut checkpoint: PopCheckpoint) {
         debug_assert!(self.locate(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time).is_none());
         debug_assert_ne!(checkpoint.pending, 0, "an open checkpoint has a message");
-        let key = (place.lane, place.is_replayed);
+        let key = (place.revive_queue, place.is_replayed);
         let id = match self.filling.get(&key) {
             Some(id) if self.blocks[*id as usize].added < BLOCK_CHECKPOINTS => *id,
             _ => {
@@ -333,7 +333,7 @@ impl InFlight {
         }
         if checkpoints.is_empty() {
             self.free.push(id);
-            let key = (place.lane, place.is_replayed);
+            let key = (place.revive_queue, place.is_replayed);
             if self.filling.get(&key) == Some(&id) {
                 self.filling.remove(&key);
             }
@@ -395,17 +395,19 @@ impl InFlight {
         }
     }
 
-    /// Lowers each lane's offset to that from which a replay finds all its open checkpoints.
+    /// Lowers each revive queue's offset to that from which a replay finds all its open checkpoints.
     pub(super) fn lower_to_oldest(&self, offsets: &mut [i64]) {
         for Block { place, .. } in self.used_blocks() {
-            offsets[place.lane] = offsets[place.lane].min(place.offset);
+            offsets[place.revive_queue] = offsets[place.revive_queue].min(place.offset);
         }
     }
 
-    /// Copies of about `limit` checkpoints of a lane that may lie before `offset`. What is inserted next gets a new block.
-    pub(super) fn before(&mut self, lane: usize, offset: i64, limit: usize) -> Vec<PopCheckpoint> {
-        self.filling.retain(|(filled, _), _| *filled != lane);
-        let blocks = self.used_blocks().filter(|block| block.place.lane == lane && block.place.offset < offset);
+    /// Copies of about `limit` checkpoints of a revive queue that may lie before `offset`. What is inserted next gets a
+    /// new block.
+    pub(super) fn before(&mut self, revive_queue: usize, offset: i64, limit: usize) -> Vec<PopCheckpoint> {
+        self.filling.retain(|(filled, _), _| *filled != revive_queue);
+        let blocks =
+            self.used_blocks().filter(|block| block.place.revive_queue == revive_queue && block.place.offset < offset);
         blocks.flat_map(|block| &block.checkpoints).take(limit).cloned().collect()
     }
 
@@ -449,7 +451,8 @@ mod tests {
                 let offsets: Vec<i64> = (0..=random(4)).map(|index| step * 10 + index * gap).collect();
                 let checkpoint = PopCheckpoint::new(in_flight.source(&name), &offsets, 5, random(1_000));
                 model.insert(offsets[0], (offsets.iter().copied().collect(), checkpoint.due_ms));
-                in_flight.insert(Place { lane: random(2) as usize, offset: step, is_replayed: false }, checkpoint);
+                in_flight
+                    .insert(Place { revive_queue: random(2) as usize, offset: step, is_replayed: false }, checkpoint);
             } else if let Some((&start, (pending, _))) = model.range_mut(random(step * 10 + 1)..).next() {
                 let offset = start + random(5);
                 let bits = in_flight.find(&name, start, 5).unwrap().1.pending_among([offset].into_iter());

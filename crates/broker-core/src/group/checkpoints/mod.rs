@@ -97,12 +97,12 @@ struct State {
 }
 
 impl State {
-    fn insert(&mut self, lane: usize, checkpoint: PopCheckpoint) {
+    fn insert(&mut self, revive_queue: usize, checkpoint: PopCheckpoint) {
         if checkpoint.due_ms < self.reviver_wakes_ms {
             self.reviver_wakes_ms = checkpoint.due_ms;
             self.reviver.unpark();
         }
-        self.in_flight.insert(self.log.place(lane), checkpoint);
+        self.in_flight.insert(self.log.place(revive_queue), checkpoint);
     }
 
     /// The first pop time from `earliest` on that makes the checkpoints distinct from all open ones.
@@ -180,22 +180,23 @@ impl Checkpoints {
         state.check_room()?;
         let starts = taken.iter().map(|taken| (&taken.source, taken.offsets[0]));
         let pop_time = state.unused_pop_time(writer.clock.now_ms(), starts);
-        let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
+        let (revive_queue, due_ms) =
+            (state.log.revive_queue_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let (mut records, mut added) = (Records::new(writer), Vec::with_capacity(taken.len()));
         for Taken { source, offsets, next_offset } in taken {
             let checkpoint = PopCheckpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms)
                 .renewed_by(self.renewer(renewed_by), invisible_time);
-            records.checkpoint(&state.log, lane, &checkpoint, invisible_time, Some(*next_offset))?;
+            records.checkpoint(&state.log, revive_queue, &checkpoint, invisible_time, Some(*next_offset))?;
             added.push(checkpoint);
         }
         let stored = records.store()?;
-        added.into_iter().for_each(|checkpoint| state.insert(lane, checkpoint));
+        added.into_iter().for_each(|checkpoint| state.insert(revive_queue, checkpoint));
         state.log.skip(&stored);
         for Taken { source, next_offset, .. } in taken {
             writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, *next_offset);
         }
-        state.log.mark_offsets_moved(writer, lane, &stored);
-        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(lane), ticket: stored.ticket })
+        state.log.mark_offsets_moved(writer, revive_queue, &stored);
+        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(revive_queue), ticket: stored.ticket })
     }
 
     fn renewer(&self, channel: Option<&Arc<dyn ClientChannel>>) -> Option<Renewer> {
@@ -232,16 +233,18 @@ impl Checkpoints {
         let now_ms = writer.clock.now_ms();
         let earliest = if (now_ms..now_ms + 1_000).contains(&handle.pop_time) { handle.pop_time + 1 } else { now_ms };
         let pop_time = state.unused_pop_time(earliest, std::iter::once((&source, handle.queue_offset)));
-        let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
+        let (revive_queue, due_ms) =
+            (state.log.revive_queue_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let checkpoint = PopCheckpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
             .suspended(redelivery.is_suspended)
             .renewed_by(self.renewer(redelivery.renewed_by), invisible_time)
             .failed(redelivery.has_failed, redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
         let mut records = Records::new(writer);
         // First, so that a crash between the two records duplicates the message instead of losing it.
-        records.checkpoint(&state.log, lane, &checkpoint, invisible_time, None)?;
-        let ticket = self.store_with_acks(&mut state, records, &[(source, *handle)], Some((lane, checkpoint)))?;
-        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(lane), ticket })
+        records.checkpoint(&state.log, revive_queue, &checkpoint, invisible_time, None)?;
+        let ticket =
+            self.store_with_acks(&mut state, records, &[(source, *handle)], Some((revive_queue, checkpoint)))?;
+        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(revive_queue), ticket })
     }
 
     fn store_with_acks(
@@ -259,9 +262,9 @@ impl Checkpoints {
         for run in acks.chunk_by(same_checkpoint) {
             let (source, handle) = &run[0];
             match state.in_flight.find(source, handle.start_offset, handle.pop_time) {
-                Some((lane, checkpoint)) => {
+                Some((revive_queue, checkpoint)) => {
                     let bits = checkpoint.pending_among(run.iter().map(|(_, handle)| handle.queue_offset));
-                    records.ack(&state.log, lane, checkpoint, bits)?;
+                    records.ack(&state.log, revive_queue, checkpoint, bits)?;
                     ended.push((source, handle, bits));
                 }
                 None if handle.pop_time <= state.loaded_ms && replay::has_timers(&self.writer) => {
@@ -271,8 +274,8 @@ impl Checkpoints {
             }
         }
         let stored = records.store()?;
-        if let Some((lane, checkpoint)) = added {
-            state.insert(lane, checkpoint);
+        if let Some((revive_queue, checkpoint)) = added {
+            state.insert(revive_queue, checkpoint);
         }
         for (source, handle, bits) in ended {
             state.in_flight.end(source, handle.start_offset, handle.pop_time, bits);
@@ -286,8 +289,8 @@ impl Checkpoints {
     fn close(&self, state: &mut State, checkpoints: &[PopCheckpoint]) -> Result<(), Refusal> {
         let (mut records, mut outcome) = (Records::new(&self.writer), Ok(()));
         for PopCheckpoint { source, start_offset, pop_time, .. } in checkpoints {
-            if let Some((lane, open)) = state.in_flight.find(&source.name, *start_offset, *pop_time) {
-                outcome = outcome.and(records.ack(&state.log, lane, open, open.pending));
+            if let Some((revive_queue, open)) = state.in_flight.find(&source.name, *start_offset, *pop_time) {
+                outcome = outcome.and(records.ack(&state.log, revive_queue, open, open.pending));
                 state.in_flight.end(&source.name, *start_offset, *pop_time, u32::MAX);
             }
         }

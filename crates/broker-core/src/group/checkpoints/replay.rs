@@ -19,7 +19,8 @@ use crate::services::runner::Attempt;
 pub(super) enum Scope {
     /// All: the broker is becoming writable.
     Everything,
-    /// Those that came through the timer wheel or from a client. One chunk of each lane is read, because pops wait meanwhile.
+    /// Those that came through the timer wheel or from a client. One chunk of each revive queue is read, because pops
+    /// wait meanwhile.
     Foreign,
 }
 
@@ -31,21 +32,21 @@ pub(super) fn has_timers(writer: &Writer) -> bool {
 /// Applies unread records, and returns whether that was all of them.
 pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InFlight, scope: Scope) -> Attempt<bool> {
     let (mut delivery, mut buffer, mut is_complete) = (Delivery::new(writer), Vec::new(), true);
-    for (index, lane) in log.lanes.iter_mut().enumerate() {
-        let moved_to = lane.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
-        while scope == Scope::Everything || lane.has_unread(&writer.store) {
-            let entries = writer.store.entries(&lane.topic, lane.queue_id, lane.next, CHUNK)?;
+    for (index, revive_queue) in log.revive_queues.iter_mut().enumerate() {
+        let moved_to = revive_queue.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
+        while scope == Scope::Everything || revive_queue.has_unread(&writer.store) {
+            let entries = writer.store.entries(&revive_queue.topic, revive_queue.queue_id, revive_queue.next, CHUNK)?;
             for entry in &entries {
-                if let Some(message) = delivery.read(&lane.topic, entry.physical_offset, &mut buffer)?
+                if let Some(message) = delivery.read(&revive_queue.topic, entry.physical_offset, &mut buffer)?
                     && (scope == Scope::Everything || is_foreign(&message))
                 {
-                    let place = Place { lane: index, offset: entry.queue_offset, is_replayed: true };
+                    let place = Place { revive_queue: index, offset: entry.queue_offset, is_replayed: true };
                     let moves_offset = scope == Scope::Everything && entry.queue_offset >= moved_to;
                     if apply(writer, in_flight, &message, place, moves_offset).is_none() {
-                        delivery.drop_message(&lane.topic, "the record is not a valid POP checkpoint or ack");
+                        delivery.drop_message(&revive_queue.topic, "the record is not a valid POP checkpoint or ack");
                     }
                 }
-                lane.next = entry.queue_offset + 1;
+                revive_queue.next = entry.queue_offset + 1;
             }
             if entries.is_empty() {
                 break;
@@ -55,8 +56,8 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
                 break;
             }
         }
-        if scope == Scope::Everything && lane.next > 0 {
-            lane.commit(writer, names::POP_OFFSETS_GROUP, lane.next);
+        if scope == Scope::Everything && revive_queue.next > 0 {
+            revive_queue.commit(writer, names::POP_OFFSETS_GROUP, revive_queue.next);
         }
     }
     delivery.commit()?;
@@ -67,13 +68,14 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
 pub(crate) fn replay_pops_before(writer: &Writer, position: i64) -> Result<(), Refusal> {
     let (topic, mut buffer) = (names::revive_topic(&writer.meta.config().broker_cluster_name), Vec::new());
     for queue in writer.store.queues_of(&topic) {
-        let mut lane = ReviveQueue { topic: topic.clone(), queue_id: queue.queue_id(), next: 0 };
-        lane.next = lane.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
+        let mut revive_queue = ReviveQueue { topic: topic.clone(), queue_id: queue.queue_id(), next: 0 };
+        revive_queue.next = revive_queue.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
         loop {
-            let mut entries = writer.store.entries(&topic, lane.queue_id, lane.next, CHUNK).map_err(store_error)?;
+            let mut entries =
+                writer.store.entries(&topic, revive_queue.queue_id, revive_queue.next, CHUNK).map_err(store_error)?;
             entries.retain(|entry| entry.physical_offset < position);
             let Some(last) = entries.last() else { break };
-            lane.next = last.queue_offset + 1;
+            revive_queue.next = last.queue_offset + 1;
             for entry in entries {
                 // A promotion reads these records again, and reports those that are damaged.
                 let message = read_record(&writer.store, entry.physical_offset, &mut buffer)?;
@@ -86,7 +88,7 @@ pub(crate) fn replay_pops_before(writer: &Writer, position: i64) -> Result<(), R
                     writer.meta.offsets.replay_pop(&record.group, &record.topic, record.queue_id, next);
                 }
             }
-            lane.commit(writer, names::POP_OFFSETS_GROUP, lane.next);
+            revive_queue.commit(writer, names::POP_OFFSETS_GROUP, revive_queue.next);
         }
     }
     Ok(())

@@ -17,7 +17,7 @@ use crate::pipeline::writer::{Ticket, Writer};
 
 /// Checkpoints go to a queue by their invisible time, up to these bounds in seconds. Apache's broker revives each queue
 /// in order, so a long one would delay the short ones after it.
-const LANE_SECONDS: [i64; 7] = [5, 15, 30, 60, 300, 1_800, 7_200];
+const REVIVE_QUEUE_SECONDS: [i64; 7] = [5, 15, 30, 60, 300, 1_800, 7_200];
 
 /// In the timer wheel a checkpoint is due this long before its messages are (`PopAckConstants.ackTimeInterval`).
 pub(super) const CHECKPOINT_LEAD_MS: i64 = 1_000;
@@ -31,19 +31,19 @@ pub(super) struct ReviveQueue {
     pub(super) next: i64,
 }
 
-/// The lanes: first those that are written, then those of an earlier cluster name or `reviveQueueNum`.
+/// The revive queues: first those that are written, then those of an earlier cluster name or `reviveQueueNum`.
 #[derive(Debug)]
 pub(super) struct ReviveLog {
-    pub(super) lanes: Vec<ReviveQueue>,
+    pub(super) revive_queues: Vec<ReviveQueue>,
     written: usize,
 }
 
 impl ReviveLog {
-    /// Finds the lanes, each at its oldest record that may matter.
+    /// Finds the revive queues, each at its oldest record that may matter.
     pub(super) fn open(writer: &Writer) -> Result<Self, StoreError> {
         let Writer { store, meta, .. } = writer;
         let own = names::revive_topic(&meta.config().broker_cluster_name);
-        let written = meta.config().revive_queue_num.clamp(1, LANE_SECONDS.len() as i32 + 1);
+        let written = meta.config().revive_queue_num.clamp(1, REVIVE_QUEUE_SECONDS.len() as i32 + 1);
         let mut others = BTreeSet::new();
         for queue in store.queues().iter().filter(|queue| names::is_revive_topic(queue.topic())) {
             others.insert((queue.topic().to_owned(), queue.queue_id()));
@@ -53,44 +53,48 @@ impl ReviveLog {
             others.extend((0..topic.config().read_queue_nums.min(1_024)).map(|id| (topic.name().to_owned(), id)));
         }
         others.retain(|(topic, queue_id)| *topic != own || *queue_id >= written);
-        let mut lanes = Vec::new();
+        let mut revive_queues = Vec::new();
         for (topic, queue_id) in (0..written).map(|queue_id| (own.clone(), queue_id)).chain(others) {
             let (min, max) = (store.min_offset(&topic, queue_id)?, store.max_offset(&topic, queue_id)?);
             // Apache's offset is that of the last finished record. One beyond the end belongs to another log.
             let finished = meta.offsets.query(names::REVIVE_GROUP, &topic, queue_id).filter(|offset| *offset < max);
-            lanes.push(ReviveQueue { next: finished.map_or(min, |offset| min.max(offset + 1)), topic, queue_id });
+            revive_queues.push(ReviveQueue {
+                next: finished.map_or(min, |offset| min.max(offset + 1)),
+                topic,
+                queue_id,
+            });
         }
-        Ok(Self { lanes, written: written as usize })
+        Ok(Self { revive_queues, written: written as usize })
     }
 
-    pub(super) fn lane_for(&self, invisible_time: i64) -> usize {
-        LANE_SECONDS.partition_point(|seconds| seconds * 1_000 < invisible_time).min(self.written - 1)
+    pub(super) fn revive_queue_for(&self, invisible_time: i64) -> usize {
+        REVIVE_QUEUE_SECONDS.partition_point(|seconds| seconds * 1_000 < invisible_time).min(self.written - 1)
     }
 
-    pub(super) fn queue_id(&self, lane: usize) -> i32 {
-        self.lanes[lane].queue_id
+    pub(super) fn queue_id(&self, revive_queue: usize) -> i32 {
+        self.revive_queues[revive_queue].queue_id
     }
 
     /// The place of a record that was just appended, before [`skip`](Self::skip).
-    pub(super) fn place(&self, lane: usize) -> Place {
-        Place { lane, offset: self.lanes[lane].next, is_replayed: false }
+    pub(super) fn place(&self, revive_queue: usize) -> Place {
+        Place { revive_queue, offset: self.revive_queues[revive_queue].next, is_replayed: false }
     }
 
     /// Moves past records that memory already reflects. After an unread foreign record they are left to the reader.
     pub(super) fn skip(&mut self, stored: &Stored) {
-        for &(lane, offset) in &stored.offsets {
-            let next = &mut self.lanes[lane].next;
+        for &(revive_queue, offset) in &stored.offsets {
+            let next = &mut self.revive_queues[revive_queue].next;
             *next += i64::from(*next == offset);
         }
     }
 
     pub(super) fn has_unread(&self, store: &MessageStore) -> bool {
-        self.lanes.iter().any(|lane| lane.has_unread(store))
+        self.revive_queues.iter().any(|revive_queue| revive_queue.has_unread(store))
     }
 
-    /// For each lane, where a replay has to start.
+    /// For each revive queue, where a replay has to start.
     pub(super) fn replay_starts(&self, in_flight: &InFlight) -> Vec<i64> {
-        let mut starts: Vec<_> = self.lanes.iter().map(|lane| lane.next).collect();
+        let mut starts: Vec<_> = self.revive_queues.iter().map(|revive_queue| revive_queue.next).collect();
         in_flight.lower_to_oldest(&mut starts);
         starts
     }
@@ -102,8 +106,8 @@ impl ReviveLog {
         in_flight: &InFlight,
         position: i64,
     ) -> Result<bool, StoreError> {
-        for (lane, start) in self.lanes.iter().zip(self.replay_starts(in_flight)) {
-            if is_before(store, &lane.topic, lane.queue_id, start, position)? {
+        for (revive_queue, start) in self.revive_queues.iter().zip(self.replay_starts(in_flight)) {
+            if is_before(store, &revive_queue.topic, revive_queue.queue_id, start, position)? {
                 return Ok(true);
             }
         }
@@ -112,20 +116,25 @@ impl ReviveLog {
 
     /// Records that the groups' offsets include the pops up to these records. The mark is in the same table as those
     /// offsets, so after a crash or a failover it shows exactly which pops the table lacks.
-    pub(super) fn mark_offsets_moved(&self, writer: &Writer, lane: usize, stored: &Stored) {
+    pub(super) fn mark_offsets_moved(&self, writer: &Writer, revive_queue: usize, stored: &Stored) {
         if let Some((_, offset)) = stored.offsets.last() {
-            self.lanes[lane].commit(writer, names::POP_OFFSETS_GROUP, offset + 1);
+            self.revive_queues[revive_queue].commit(writer, names::POP_OFFSETS_GROUP, offset + 1);
         }
     }
 
     /// Commits where the next replay starts.
     pub(super) fn save_progress(&self, writer: &Writer, in_flight: &InFlight) {
-        for (lane, start) in self.lanes.iter().zip(self.replay_starts(in_flight)).filter(|(lane, _)| lane.next > 0) {
-            if lane.committed(writer, names::POP_OFFSETS_GROUP) < Some(lane.next) {
-                lane.commit(writer, names::POP_OFFSETS_GROUP, lane.next);
+        for (revive_queue, start) in self
+            .revive_queues
+            .iter()
+            .zip(self.replay_starts(in_flight))
+            .filter(|(revive_queue, _)| revive_queue.next > 0)
+        {
+            if revive_queue.committed(writer, names::POP_OFFSETS_GROUP) < Some(revive_queue.next) {
+                revive_queue.commit(writer, names::POP_OFFSETS_GROUP, revive_queue.next);
             }
-            if lane.committed(writer, names::REVIVE_GROUP).unwrap_or(-1) != start - 1 {
-                lane.commit(writer, names::REVIVE_GROUP, start - 1);
+            if revive_queue.committed(writer, names::REVIVE_GROUP).unwrap_or(-1) != start - 1 {
+                revive_queue.commit(writer, names::REVIVE_GROUP, start - 1);
             }
         }
     }
@@ -155,8 +164,8 @@ impl ReviveQueue {
 pub(super) struct Records<'w> {
     writer: &'w Writer,
     delivery: Delivery<'w>,
-    /// The index in the batch and the lane of each record that memory will reflect.
-    lanes: Vec<(usize, usize)>,
+    /// The index in the batch and the revive queue of each record that memory will reflect.
+    revive_queues: Vec<(usize, usize)>,
 }
 
 /// The outcome of an append.
@@ -168,31 +177,31 @@ pub(super) struct Stored {
 
 impl<'w> Records<'w> {
     pub(super) fn new(writer: &'w Writer) -> Self {
-        Self { writer, delivery: Delivery::new(writer), lanes: Vec::new() }
+        Self { writer, delivery: Delivery::new(writer), revive_queues: Vec::new() }
     }
 
     pub(super) fn checkpoint(
         &mut self,
         log: &ReviveLog,
-        lane: usize,
+        revive_queue: usize,
         checkpoint: &PopCheckpoint,
         invisible_time: i64,
         next_offset: Option<i64>,
     ) -> Result<(), Refusal> {
         let tag = checkpoint.timer_copy().map_or(CHECKPOINT_TAG, |_| COPIED_CHECKPOINT_TAG);
-        self.push(log, lane, tag, &self.checkpoint_body(checkpoint, invisible_time, next_offset))
+        self.push(log, revive_queue, tag, &self.checkpoint_body(checkpoint, invisible_time, next_offset))
     }
 
     /// Adds a checkpoint as Apache's broker writes it, which leaves the timer wheel shortly before `due_ms`.
     pub(super) fn timer_copy(
         &mut self,
         log: &ReviveLog,
-        lane: usize,
+        revive_queue: usize,
         checkpoint: &PopCheckpoint,
         due_ms: i64,
     ) -> Result<(), Refusal> {
         let body = self.checkpoint_body(checkpoint, due_ms.saturating_sub(checkpoint.pop_time), None);
-        self.schedule(&log.lanes[lane], CHECKPOINT_TAG, &body, due_ms - CHECKPOINT_LEAD_MS)
+        self.schedule(&log.revive_queues[revive_queue], CHECKPOINT_TAG, &body, due_ms - CHECKPOINT_LEAD_MS)
     }
 
     fn checkpoint_body(&self, checkpoint: &PopCheckpoint, invisible_time: i64, next_offset: Option<i64>) -> Vec<u8> {
@@ -222,7 +231,7 @@ impl<'w> Records<'w> {
     pub(super) fn ack(
         &mut self,
         log: &ReviveLog,
-        lane: usize,
+        revive_queue: usize,
         checkpoint: &PopCheckpoint,
         bits: u32,
     ) -> Result<(), Refusal> {
@@ -236,9 +245,9 @@ impl<'w> Records<'w> {
         // The timer copy does not include this ack, so a second ack follows it through the wheel.
         if let Some(due_ms) = checkpoint.timer_copy().filter(|_| self.writer.meta.config().timer_wheel_enable) {
             let behind_copy_ms = (due_ms - CHECKPOINT_LEAD_MS / 2).max(self.writer.clock.now_ms() + 10);
-            self.schedule(&log.lanes[lane], tag, &body, behind_copy_ms)?;
+            self.schedule(&log.revive_queues[revive_queue], tag, &body, behind_copy_ms)?;
         }
-        self.push(log, lane, tag, &body)
+        self.push(log, revive_queue, tag, &body)
     }
 
     /// Adds an ack as Apache's broker writes it, for a checkpoint that may still be in the timer wheel: it comes out
@@ -249,19 +258,23 @@ impl<'w> Records<'w> {
         source: &SourceName,
         handle: &ReceiptHandle<'_>,
     ) -> Result<(), Refusal> {
-        let Some(lane) = log.lanes.iter().find(|lane| lane.queue_id == handle.revive_queue_id) else { return Ok(()) };
+        let Some(revive_queue) =
+            log.revive_queues.iter().find(|revive_queue| revive_queue.queue_id == handle.revive_queue_id)
+        else {
+            return Ok(());
+        };
         let ReceiptHandle { start_offset, pop_time, queue_offset, .. } = *handle;
         let body = self.ack_body(source, start_offset, pop_time, queue_offset, Vec::new());
-        self.schedule(lane, ACK_TAG, &body, handle.visible_at())
+        self.schedule(revive_queue, ACK_TAG, &body, handle.visible_at())
     }
 
-    /// Adds a record that reaches its lane through the timer wheel, and memory when it is read from there.
-    fn schedule(&mut self, lane: &ReviveQueue, tag: &str, body: &[u8], due_ms: i64) -> Result<(), Refusal> {
+    /// Adds a record that reaches its revive queue through the timer wheel, and memory when it is read from there.
+    fn schedule(&mut self, revive_queue: &ReviveQueue, tag: &str, body: &[u8], due_ms: i64) -> Result<(), Refusal> {
         let Writer { clock, meta, .. } = self.writer;
         let latest_ms = clock.now_ms().saturating_add(meta.config().timer_max_delay_sec.saturating_mul(1_000));
         let mut text = tagged(tag, due_ms.min(latest_ms));
         properties::append(&mut text, name::UNIQ_KEY, &format!("{:08X}@{due_ms}@{tag}", body_crc(body)));
-        Ok(self.delivery.schedule(self.message(lane, body, text))?)
+        Ok(self.delivery.schedule(self.message(revive_queue, body, text))?)
     }
 
     fn ack_body(&self, source: &SourceName, start_offset: i64, pop_time: i64, offset: i64, batch: Vec<i64>) -> Vec<u8> {
@@ -279,18 +292,18 @@ impl<'w> Records<'w> {
     }
 
     /// The record has no `UNIQ_KEY`: that keeps it out of the key index, and distinguishes it from foreign records.
-    fn push(&mut self, log: &ReviveLog, lane: usize, tag: &str, body: &[u8]) -> Result<(), Refusal> {
-        let message = self.message(&log.lanes[lane], body, tagged(tag, self.writer.clock.now_ms()));
-        self.lanes.push((self.delivery.batch.records.len(), lane));
+    fn push(&mut self, log: &ReviveLog, revive_queue: usize, tag: &str, body: &[u8]) -> Result<(), Refusal> {
+        let message = self.message(&log.revive_queues[revive_queue], body, tagged(tag, self.writer.clock.now_ms()));
+        self.revive_queues.push((self.delivery.batch.records.len(), revive_queue));
         Ok(self.delivery.add_to_queue(message)?)
     }
 
-    fn message<'a>(&self, lane: &'a ReviveQueue, body: &'a [u8], properties: String) -> InnerMessage<'a> {
+    fn message<'a>(&self, revive_queue: &'a ReviveQueue, body: &'a [u8], properties: String) -> InnerMessage<'a> {
         let (host, now_ms) = (self.writer.meta.advertised().store_host, self.writer.clock.now_ms());
         InnerMessage {
-            queue_id: lane.queue_id,
+            queue_id: revive_queue.queue_id,
             is_counted: false,
-            ..InnerMessage::new(&lane.topic, body, properties, host, now_ms)
+            ..InnerMessage::new(&revive_queue.topic, body, properties, host, now_ms)
         }
     }
 
@@ -307,8 +320,8 @@ impl<'w> Records<'w> {
         // Consumers have to be able to drain a broker whose disk is nearly full.
         batch.records.use_disk_reserve();
         let ticket = self.writer.append(batch)?;
-        let offset_of = |(index, lane)| Some((lane, batch.records.outcome(index)?.queue_offset));
-        Ok(Stored { ticket, offsets: self.lanes.into_iter().filter_map(offset_of).collect() })
+        let offset_of = |(index, revive_queue)| Some((revive_queue, batch.records.outcome(index)?.queue_offset));
+        Ok(Stored { ticket, offsets: self.revive_queues.into_iter().filter_map(offset_of).collect() })
     }
 }
 
