@@ -652,7 +652,8 @@ export type ScheduleDefinition = {
    */
   waitFor?: string | null
   /**
-   * The other broker that fires it. This one only remembers that, so that no second schedule is created while the other is down.
+   * The other broker that fires it. This one only remembers that, so that no second schedule is created while the
+   * other is down.
    */
   firesOn?: string | null
 }

@@ -111,7 +111,7 @@ impl Cluster {
     pub(crate) fn members(&self) -> Attempt<BTreeSet<Option<Host>>> {
         let group = self.first_replicas()?;
         let members = group["inSyncReplicas"].as_array().into_iter().flatten();
-        Ok(members.map(|it| host_at(&it["brokerAddress"]).filter(|_| it["alive"] == true)).collect())
+        Ok(members.map(|it| if it["alive"] == true { host_at(&it["brokerAddress"]) } else { None }).collect())
     }
 
     pub(crate) fn controller_status(&self, host: Host) -> Attempt<Value> {

@@ -45,8 +45,9 @@ pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Durati
     let (mut was_ahead, mut passed_on) = (false, None);
     move |_| {
         let Writer { store, meta, stats, record_times, .. } = &*writer;
-        let lead_ms = record_times.notable_lead_ms().filter(|_| meta.is_master());
-        if let Some(seconds) = lead_ms.filter(|_| !was_ahead).map(|ms| ms / 1_000) {
+        let lead_ms = if meta.is_master() { record_times.notable_lead_ms() } else { None };
+        if !was_ahead && let Some(lead_ms) = lead_ms {
+            let seconds = lead_ms / 1_000;
             tracing::warn!(
                 event = "clock_went_back",
                 seconds,

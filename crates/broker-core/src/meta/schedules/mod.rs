@@ -59,7 +59,8 @@ pub struct Definition {
     /// A time is skipped while this group has not finished the last message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
-    /// The other broker that fires it. This one only remembers that, so that no second schedule is created while the other is down.
+    /// The other broker that fires it. This one only remembers that, so that no second schedule is created while the
+    /// other is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fires_on: Option<String>,
 }

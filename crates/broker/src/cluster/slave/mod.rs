@@ -58,7 +58,8 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     };
     // It could miss revocations, and as a member of the in-sync set it would count as one that can take over.
     check_protected(node.runtime.core()).map_err(|refusal| refusal.remark)?;
-    node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.is_native)));
+    let accepts_forwarded = api.as_ref().is_some_and(|api| api.is_native);
+    node.master.reached(if accepts_forwarded { address } else { None });
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(node, api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;

@@ -146,8 +146,11 @@ impl MessageStore {
 
     /// The offset that a record has in a queue.
     fn offset_of(&self, queue: &Queue, record: &RecordParts<'_>) -> Option<i64> {
-        let offset = offset_in(queue, record).filter(|_| has_queue_offset(record.sys_flag));
-        offset.filter(|_| !self.is_deleted(queue.topic(), record.physical_offset()))
+        let offset = offset_in(queue, record)?;
+        if !has_queue_offset(record.sys_flag) || self.is_deleted(queue.topic(), record.physical_offset()) {
+            return None;
+        }
+        Some(offset)
     }
 
     /// Damage ends with its file.
