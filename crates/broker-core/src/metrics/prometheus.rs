@@ -192,7 +192,7 @@ fn write_timers(core: &Core, page: &mut Page) {
     let end = core.store.max_offset(names::TIMER_TOPIC, 0).unwrap_or_default();
     let (next, behind_ms, counts, moved) = {
         let progress = core.stats.timers.progress.lock();
-        let behind_ms = core.stats.since(progress.delivered_ms);
+        let behind_ms = core.stats.since(progress.caught_up_ms);
         (
             progress.queue_offset,
             behind_ms,

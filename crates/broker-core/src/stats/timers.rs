@@ -35,6 +35,8 @@ pub struct Progress {
     pub(crate) queue_offset: i64,
     /// Messages due by this time, in milliseconds since the epoch, are delivered.
     pub(crate) delivered_ms: i64,
+    /// When the service last had nothing to do, or else when it started, in milliseconds since the epoch.
+    pub(crate) caught_up_ms: i64,
     /// Messages enqueued into and dequeued from the wheel since startup.
     pub(crate) entered: u64,
     pub(crate) left: u64,
@@ -74,7 +76,7 @@ pub struct TimerStats {
 
 impl TimerStats {
     pub(crate) fn load(file: ConfigFile) -> Self {
-        let progress = Mutex::new(Progress { delivered_ms: file.now_ms(), ..Progress::default() });
+        let progress = Mutex::new(Progress { caught_up_ms: file.now_ms(), ..Progress::default() });
         Self { metrics: Snapshot::new(file.load_or_reset(), file, None), progress }
     }
 

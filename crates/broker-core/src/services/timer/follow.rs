@@ -43,8 +43,7 @@ impl Timers {
             self.checkpoint_file.write(&self.checkpoint)?;
             self.checkpoint_due = None;
         }
-        let mut progress = self.writer.stats.timers.progress.lock();
-        (progress.queue_offset, progress.delivered_ms) = (queue_offset, self.writer.clock.now_ms());
+        self.report_checkpoint(read_ms, queue_offset);
         Ok(CHECKPOINT_INTERVAL)
     }
 

@@ -117,8 +117,17 @@ impl Timers {
         timers.share_checkpoint();
         let congested = timers.wheel.slots().iter().filter(|(_, slot)| slot.count > config.timer_congest_num_each_slot);
         timers.writer.congested_slots.lock().extend(congested.map(|(time, _)| *time));
-        timers.writer.stats.timers.progress.lock().queue_offset = timers.queue_offset;
+        timers.report_checkpoint(timers.checkpoint.read_ms, timers.queue_offset);
         Ok(timers)
+    }
+
+    /// Takes the progress from a checkpoint, as long as this service has not delivered anything itself. What fell due
+    /// since then still waits, and may be the ack of a pop whose invisible time has passed.
+    fn report_checkpoint(&self, read_ms: i64, queue_offset: i64) {
+        let mut progress = self.writer.stats.timers.progress.lock();
+        progress.queue_offset = queue_offset;
+        progress.delivered_ms = read_ms.saturating_sub(1);
+        progress.caught_up_ms = self.writer.clock.now_ms();
     }
 
     /// How many messages are overdue, and how many are due within each bound (seconds from now) and not within the one before.
@@ -229,7 +238,8 @@ impl Timers {
                 continue;
             }
             if !self.dequeue_due(now_ms)? && !self.carry_forward(now_ms)? {
-                self.writer.stats.timers.progress.lock().delivered_ms = now_ms;
+                let mut progress = self.writer.stats.timers.progress.lock();
+                (progress.delivered_ms, progress.caught_up_ms) = (now_ms, now_ms);
                 return Ok(false);
             }
         }

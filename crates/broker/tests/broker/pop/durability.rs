@@ -239,3 +239,29 @@ fn checkpoints_and_acks_that_apache_left_in_the_timer_wheel_are_merged() {
     until("the checkpoint has left the wheel", || scene.peer.backlog() == (3, 3));
     assert_eq!(bodies(&scene.revived_after(1_100, 0)), ["in flight"]);
 }
+
+#[test]
+fn an_ack_of_apaches_that_fell_due_while_the_broker_was_down_ends_its_message() {
+    const REVIVE_TOPIC: &str = "rmq_sys_REVIVE_LOG_DefaultCluster";
+    let due_after = |ms: i64| format!("TIMER_DELIVER_MS\u{1}{}\u{2}", START_MS + ms);
+    let mut scene = Scene::start("");
+    scene.send(&["acked", "in flight"]);
+    let key = format!(r#""bn":"broker","c":"CG","pt":{START_MS},"q":0,"so":0,"t":"T""#);
+    let checkpoint = format!(r#"{{{key},"bm":0,"d":[0,1],"it":30000,"n":2,"ro":0,"sp":false}}"#);
+    assert_eq!(scene.peer.send(REVIVE_TOPIC, 5, checkpoint.as_bytes(), "TAGS\u{1}ck\u{2}").code, SUCCESS);
+    let (ack, properties) = (format!(r#"{{{key},"ao":0}}"#), format!("TAGS\u{1}ack\u{2}{}", due_after(30_000)));
+    assert_eq!(scene.peer.send(REVIVE_TOPIC, 5, ack.as_bytes(), &properties).code, SUCCESS);
+    // These keep the timers busy, so that the revive service is ready before the ack has left the wheel.
+    (0..2_000).for_each(|_| assert_eq!(scene.peer.send("Other", 0, b"earlier", &due_after(10_000)).code, SUCCESS));
+    scene.peer.call(POLLING_INFO, &pop_fields(&[]), &[]);
+    scene.succeed(
+        UPDATE_CONSUMER_OFFSET,
+        &[("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0"), ("commitOffset", "2")],
+        "",
+    );
+
+    scene.server.stop();
+    scene.clock.advance(Duration::from_secs(60));
+    let mut scene = Scene::open(scene.fs, scene.clock, "");
+    assert_eq!(bodies(&scene.revived_after(0, 0)), ["in flight"]);
+}
