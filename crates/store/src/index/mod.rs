@@ -213,7 +213,12 @@ impl Index {
         let mut search = Search { hash, begin, end, max_count, log_start, is_match, found: Vec::new() };
         let (last, files) = self.search_active(&mut search)?;
         for file in files.iter().rev() {
-            file.search(&mut search)?;
+            let searched = file.search(&mut search);
+            // Retention may have removed the file during the search, because its messages have left the log.
+            if file.header.end_physical_offset < self.log.start() as i64 {
+                break;
+            }
+            searched?;
             if !search.continues_in_older_file(&file.header) {
                 break;
             }

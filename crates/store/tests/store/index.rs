@@ -357,6 +357,24 @@ fn index_files_go_with_the_messages_they_know() {
 }
 
 #[test]
+fn a_query_succeeds_while_retention_removes_files_that_it_has_yet_to_search() {
+    let fixture = Fixture::new();
+    let retention = RetentionConfig { max_log_bytes: Some(8192), ..RetentionConfig::default() };
+    let store = open_with(StoreConfig { retention, ..small("/store") }, &fixture.fs, &fixture.clock).unwrap();
+    // These take more index files than the store keeps open.
+    let places = put_keyed(&store, 0..200);
+    let found = store.query_where("Topic", IndexKey::Key("order-190"), 64, (0, i64::MAX), |_| {
+        let oldest = fixture.files().remove(0);
+        until("the oldest index file is removed", || {
+            fixture.clock.advance(Duration::from_secs(1));
+            !fixture.files().contains(&oldest)
+        });
+        true
+    });
+    assert_eq!(found.unwrap().physical_offsets, [places[190]]);
+}
+
+#[test]
 fn a_store_that_is_only_read_finds_keys_and_writes_no_index() {
     let fixture = Fixture::new();
     let store = fixture.open();
