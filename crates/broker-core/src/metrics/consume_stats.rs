@@ -11,6 +11,7 @@ use super::lag::popped_in_flight;
 use super::lite::{Progress, bound_groups, progress};
 use super::queues::{check_stats_queues, store_time};
 use crate::context::Core;
+use crate::error::store_error;
 pub use crate::group::limits::LimitReport;
 use crate::meta::topic::Topic;
 
@@ -122,7 +123,7 @@ fn consume_stats(
         // the popped messages.
         let consumer_offset = (committed - popped_in_flight(core, group, topic.name(), queue_id)).max(0);
         let wrapper = OffsetWrapper {
-            broker_offset: core.store.max_offset(topic.name(), queue_id).map_err(Refusal::system_error)?,
+            broker_offset: core.store.max_offset(topic.name(), queue_id).map_err(store_error)?,
             consumer_offset,
             last_timestamp: store_time(core, topic.name(), queue_id, consumer_offset - 1)?,
             pull_offset: topic.stats().pulled_to(group, queue_id).max(committed),
@@ -173,7 +174,7 @@ pub fn correction_offsets(
     for group in groups_in_correction(core, topic, left_out) {
         for (queue_id, offset) in core.meta.offsets.on_topic(&group, topic) {
             // Offsets below the start of the queue are ignored.
-            if offset >= core.store.min_offset(topic, queue_id).map_err(Refusal::system_error)? {
+            if offset >= core.store.min_offset(topic, queue_id).map_err(store_error)? {
                 let slowest = correction_offsets.entry(queue_id).or_insert(offset);
                 *slowest = offset.min(*slowest);
             }

@@ -6,6 +6,7 @@ use rocketmq_store::QueueEntry;
 use serde::Serialize;
 
 use crate::context::Core;
+use crate::error::store_error;
 
 /// Maximum units in a response; each takes up to about 200 bytes.
 const MAX_UNITS: usize = 65_536;
@@ -44,7 +45,7 @@ impl QueueEntries {
         count: usize,
         group: Option<&str>,
     ) -> Result<Self, Refusal> {
-        let Some(queue) = core.store.find_queue(topic, queue_id).map_err(Refusal::system_error)? else {
+        let Some(queue) = core.store.find_queue(topic, queue_id).map_err(store_error)? else {
             return Err(Refusal::system_error(format_args!("{queue_id}@{topic} is not exist!")));
         };
         let (min, max) = core.store.offsets(&queue);
@@ -55,7 +56,7 @@ impl QueueEntries {
         });
 
         let read = || core.store.entries(topic, queue_id, index, count.min(MAX_UNITS));
-        let units = (min..max).contains(&index).then(read).transpose().map_err(Refusal::system_error)?;
+        let units = (min..max).contains(&index).then(read).transpose().map_err(store_error)?;
         let data = |unit: QueueEntry| ConsumeQueueData {
             eval: false,
             physic_offset: unit.physical_offset,

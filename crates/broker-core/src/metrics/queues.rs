@@ -10,6 +10,7 @@ use rocketmq_store::Boundary;
 use serde::Serialize;
 
 use crate::context::Core;
+use crate::error::store_error;
 use crate::limits::MAX_RESPONSE_QUEUES;
 use crate::meta::topic::Topic;
 
@@ -72,12 +73,12 @@ pub fn offset_at(core: &Core, topic: &str, queue_id: i32, position: Position) ->
         Position::End => core.store.max_offset(topic, queue_id),
         Position::Time(ms, boundary) => core.store.offset_by_time(topic, queue_id, ms, boundary),
     };
-    offset.map_err(Refusal::system_error)
+    offset.map_err(store_error)
 }
 
 /// When the first message of a queue was stored, if it has one.
 pub fn earliest_time(core: &Core, topic: &str, queue_id: i32) -> Result<Option<i64>, Refusal> {
-    core.store.earliest_time(topic, queue_id).map_err(Refusal::system_error)
+    core.store.earliest_time(topic, queue_id).map_err(store_error)
 }
 
 /// The offsets of each queue of a topic, and its rate of sends.
@@ -87,11 +88,11 @@ pub fn topic_stats(core: &Core, name: &str) -> Result<TopicStatsTable, Refusal> 
     check_stats_queues(queue_nums.into())?;
     let mut offset_table = BTreeMap::new();
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums) {
-        let max_offset = core.store.max_offset(name, queue_id).map_err(Refusal::system_error)?;
+        let max_offset = core.store.max_offset(name, queue_id).map_err(store_error)?;
         let offset = TopicOffset {
             last_update_timestamp: store_time(core, name, queue_id, max_offset - 1)?,
             max_offset,
-            min_offset: core.store.min_offset(name, queue_id).map_err(Refusal::system_error)?,
+            min_offset: core.store.min_offset(name, queue_id).map_err(store_error)?,
         };
         offset_table.insert(core.meta.queue_key(name, queue_id), offset);
     }
@@ -103,15 +104,15 @@ pub fn topic_stats(core: &Core, name: &str) -> Result<TopicStatsTable, Refusal> 
 pub fn time_spans(core: &Core, name: &str, group: &str) -> Result<Vec<QueueTimeSpan>, Refusal> {
     let topic = existing(core, name)?;
     let time = |queue_id, offset| {
-        let time = core.store.store_timestamp_at(name, queue_id, offset).map_err(Refusal::system_error)?;
+        let time = core.store.store_timestamp_at(name, queue_id, offset).map_err(store_error)?;
         Ok::<_, Refusal>(time.unwrap_or(-1))
     };
     let queue_nums = topic.config().read_queue_nums;
     check_stats_queues(queue_nums.into())?;
     let mut spans = Vec::new();
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums) {
-        let min = core.store.min_offset(name, queue_id).map_err(Refusal::system_error)?;
-        let max = core.store.max_offset(name, queue_id).map_err(Refusal::system_error)?;
+        let min = core.store.min_offset(name, queue_id).map_err(store_error)?;
+        let max = core.store.max_offset(name, queue_id).map_err(store_error)?;
         let next = core.meta.offsets.query(group, name, queue_id).unwrap_or(min).max(min);
         let min_time_stamp = time(queue_id, min)?;
         spans.push(QueueTimeSpan {
@@ -136,7 +137,7 @@ pub(super) fn store_time(core: &Core, topic: &str, queue_id: i32, offset: i64) -
     if offset < 0 {
         return Ok(0);
     }
-    let time = core.store.store_timestamp_at(topic, queue_id, offset).map_err(Refusal::system_error)?;
+    let time = core.store.store_timestamp_at(topic, queue_id, offset).map_err(store_error)?;
     Ok(time.unwrap_or(0))
 }
 

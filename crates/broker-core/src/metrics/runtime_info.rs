@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::own_facts::own_facts;
 use super::replication::replication_facts;
 use crate::context::Core;
+use crate::error::store_error;
 use crate::names;
 use crate::stats::history::Totals;
 
@@ -60,8 +61,8 @@ pub fn as_texts<T: Serialize>(facts: &T) -> Vec<(String, String)> {
 /// File and disk statistics of the store.
 fn store_facts(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     let store = &core.store;
-    let earliest = store.earliest_store_time().map_err(Refusal::system_error)?.unwrap_or(-1);
-    let disk = store.disk_usage().map_err(Refusal::system_error)?;
+    let earliest = store.earliest_store_time().map_err(store_error)?.unwrap_or(-1);
+    let disk = store.disk_usage().map_err(store_error)?;
     let ratio = |percent: u32| double(f64::from(percent) / 100.0);
     let to_flush = store.max_physical_offset() - store.flushed_physical_offset();
     let [total, free] = [disk.total_bytes, disk.free_bytes].map(readable_bytes);
@@ -133,7 +134,7 @@ fn timer_facts(core: &Core) -> Result<[(String, String); 5], Refusal> {
     let (behind_ms, unread, waiting) = match &core.timers {
         None => (0, 0, 0),
         Some(_) => {
-            let end = core.store.max_offset(names::TIMER_TOPIC, 0).map_err(Refusal::system_error)?;
+            let end = core.store.max_offset(names::TIMER_TOPIC, 0).map_err(store_error)?;
             let progress = core.stats.timers.progress.lock();
             let waiting =
                 core.stats.timers.metrics.lock().timing_count.values().map(|metric| metric.count.max(0)).sum::<i64>();

@@ -13,7 +13,7 @@ use rocketmq_store::Boundary;
 
 use crate::clients::channel::{Notification, refuse_older_than};
 use crate::context::Core;
-use crate::error::Attempt;
+use crate::error::{Attempt, store_error};
 use crate::group::limits::wake_limited;
 use crate::limits;
 use crate::ops::lite;
@@ -146,12 +146,12 @@ fn offset_at(core: &Core, topic: &str, queue_id: i32, timestamp: i64) -> Result<
     } else {
         core.store.offset_by_time(topic, queue_id, timestamp, Boundary::Lower)
     };
-    Ok(offset.map_err(Refusal::system_error)?.max(0))
+    Ok(offset.map_err(store_error)?.max(0))
 }
 
 fn checked_offset(core: &Core, topic: &str, queue_id: i32, offset: i64) -> Result<i64, Refusal> {
-    let min = core.store.min_offset(topic, queue_id).map_err(Refusal::system_error)?;
-    let max = core.store.max_offset(topic, queue_id).map_err(Refusal::system_error)?;
+    let min = core.store.min_offset(topic, queue_id).map_err(store_error)?;
+    let max = core.store.max_offset(topic, queue_id).map_err(store_error)?;
     if offset < min || offset > max + 1 {
         let remark = format!("Target offset {offset} not in consume queue range [{min}-{max}]");
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));

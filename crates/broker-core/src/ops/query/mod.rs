@@ -14,6 +14,7 @@ use super::access::authorize_retries;
 use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::error::store_error;
 use crate::lanes::blocking::check_may_read;
 
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
@@ -37,7 +38,7 @@ pub fn by_key(
     max_count: usize,
     times: RangeInclusive<i64>,
 ) -> Result<Found, Refusal> {
-    let found = core.store.query(topic, key, max_count, *times.start(), *times.end()).map_err(Refusal::system_error)?;
+    let found = core.store.query(topic, key, max_count, *times.start(), *times.end()).map_err(store_error)?;
     let records = newest_records(core, &found.physical_offsets)?;
     for record in &records {
         authorize_retries(core, channel, topic, record, Actions::SUB.or(Actions::GET))?;
@@ -54,7 +55,7 @@ pub fn by_key(
 pub fn by_offset(core: &Core, offset: i64) -> Result<Option<Vec<u8>>, Refusal> {
     let mut record = Vec::new();
     check_may_read(&core.store, offset)?;
-    let is_found = core.store.record_at(offset, &mut record).map_err(Refusal::system_error)?;
+    let is_found = core.store.record_at(offset, &mut record).map_err(store_error)?;
     let is_removed = decode_record(&record, false).map_or(Ok(false), |(found, _)| spent::is_removed(core, &found))?;
     Ok((is_found && !is_removed).then_some(record))
 }
