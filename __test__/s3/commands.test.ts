@@ -73,7 +73,8 @@ describe('a backup on S3', { concurrency: 2 }, () => {
       using at = new Commands(place)
       await using source = await startSource()
       await source.send('a')
-      const isWriting = holdUp(place.proxy, isChange)
+      // The snapshot is written alone. Of the files, which go side by side, one could be about to leave at the pause.
+      const isWriting = holdUp(place.proxy, request => isChange(request) && request.key.includes('/snapshots/'))
       await using paused = at.start('backup', [...source.flags, '--keep', '0s'])
       await isWriting
       process.kill(paused.pid!, 'SIGSTOP')
