@@ -437,26 +437,37 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     )
   })
 
-  const previousChart = PREVIOUS_RELEASE && join(PREVIOUS_RELEASE, 'examples/deployment/chart')
-  const probesReady =
-    previousChart && readFileSync(join(previousChart, 'templates/statefulset.yaml'), 'utf8').includes('path: /ready')
-  const needsPrevious = { skip: !probesReady && 'needs a PREVIOUS_RELEASE whose chart probes /ready' }
-  it('upgrades the previous release one pod at a time, although its pods probe /ready', needsPrevious, async t => {
+  const needsPrevious = { skip: PREVIOUS_RELEASE === undefined && 'PREVIOUS_RELEASE is not set' }
+  it('upgrades the previous release one pod at a time', needsPrevious, async t => {
     const release = await prepare(t, 'previous')
-    release.chart = previousChart!
+    release.chart = join(PREVIOUS_RELEASE!, 'examples/deployment/chart')
     await release.deploy({ ...QUICK, image: { tag: 'previous' } }, '--wait')
     release.chart = CHART
     await release.underLoad(async () => {
-      runner.held.add('mq-2')
-      const noneIsReady = release.untilReady(0).finally(() => runner.held.clear())
-      await Promise.all([release.deploy(QUICK, '--wait'), noneIsReady])
+      await release.deploy(QUICK, '--wait')
       assert.deepEqual((await release.untilStarted(6)).slice(3), ['mq-2', 'mq-1', 'mq-0'])
     })
-    // The hooks have left nothing that would hold up the next upgrade or a repair.
-    assert.equal((await release.updateStrategy()).rollingUpdate?.partition ?? 0, 0)
+
+    // The chart of 0.6.0 leaves this partition when it has replaced the pods of 0.5.0.
+    const partition = { spec: { updateStrategy: { rollingUpdate: { partition: 0 } } } }
+    await plane.send('PATCH', '/apis/apps/v1/namespaces/previous/statefulsets/mq', partition)
     await release.deploy({ ...QUICK, upgrade: { repair: true } })
     await release.deploy(QUICK)
     assert.deepEqual(await release.updateStrategy(), { type: 'RollingUpdate' })
+  })
+
+  it('refuses to upgrade pods that probe /ready, as those before 0.6.0 do', async t => {
+    const release = await prepare(t, 'too-old')
+    using oldChart = new TemporaryDirectory()
+    cpSync(CHART, oldChart.path, { recursive: true })
+    const template = join(oldChart.path, 'templates/statefulset.yaml')
+    writeFileSync(template, readFileSync(template, 'utf8').replace('path: /in-sync', 'path: /ready'))
+    release.chart = oldChart.path
+    await release.deploy(QUICK, '--wait')
+
+    release.chart = CHART
+    await assert.rejects(release.deploy(QUICK), /pre-upgrade.*Upgrade to the chart and image of 0\.6\.0 first/s)
+    assert.ok(release.runs('broker').every(({ process }) => process.running))
   })
 
   it('serves clients outside through its Services', async t => {

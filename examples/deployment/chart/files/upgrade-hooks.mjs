@@ -1,4 +1,4 @@
-// The steps before and after an upgrade. They read the live objects themselves, because Argo CD renders the chart
+// The steps before an upgrade. They read the live objects themselves, because Argo CD renders the chart
 // without `lookup`. They need only the Node.js of the image, so they work with every version of the broker.
 import { readFileSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
@@ -53,16 +53,11 @@ async function disownFields() {
   }
 }
 
-async function setStrategy(type, rollingUpdate) {
-  await patch({ spec: { updateStrategy: { type, rollingUpdate } } })
-  await disownFields()
-}
-
 /**
- * Pods of earlier charts probe /ready, which fails on all of them while one is away. Kubernetes 1.37 deletes all outdated
- * pods that are not ready at once, except those below the partition.
+ * Pods of the charts before 0.6.0 probe /ready, which fails on all of them while one is away. Kubernetes 1.37 would
+ * then delete them all at once, and a new pod cannot replicate with them either.
  */
-const probesCluster = pod => pod?.spec.containers.some(each => each.readinessProbe?.httpGet?.path === '/ready') ?? false
+const isTooOld = pod => pod?.spec.containers.some(each => each.readinessProbe?.httpGet?.path === '/ready') ?? false
 
 function isReady(pod) {
   if (pod === undefined || pod.metadata.deletionTimestamp) return false
@@ -90,11 +85,11 @@ async function checkSize() {
   return set
 }
 
-async function readyPods() {
+async function awaitReadyPods() {
   for (const deadlineMs = performance.now() + WAIT_MS; ; await pause(POLL_MS)) {
     const pods = await readPods()
     const down = pods.flatMap((pod, ordinal) => (isReady(pod) ? [] : `${NAME}-${ordinal}`))
-    if (down.length === 0) return pods
+    if (down.length === 0) return
     if (performance.now() < deadlineMs) continue
     throw new Error(
       `not ready: ${down.join(', ')}. An upgrade could now stop a pod that the cluster needs, so nothing was changed. ` +
@@ -106,36 +101,24 @@ async function readyPods() {
 async function check() {
   const set = await checkSize()
   if (set === undefined || REPLICAS === 1) return
-  const pods = await readyPods()
-  if (pods.some(probesCluster)) await setStrategy('RollingUpdate', { partition: REPLICAS })
+  if ((await readPods()).some(isTooOld)) {
+    throw new Error(
+      `${NAME} has pods of a chart before 0.6.0, which cannot be replaced one at a time, so nothing was changed. ` +
+        'Upgrade to the chart and image of 0.6.0 first.'
+    )
+  }
+  await awaitReadyPods()
 }
 
 async function prepareRepair() {
   const set = await checkSize()
-  // The API server refuses OnDelete beside a partition.
-  if (set?.spec.updateStrategy.rollingUpdate) await setStrategy('OnDelete', null)
+  // The API server refuses OnDelete beside a partition, which the chart of 0.6.0 may have left.
+  if (!set?.spec.updateStrategy.rollingUpdate) return
+  await patch({ spec: { updateStrategy: { type: 'OnDelete', rollingUpdate: null } } })
+  await disownFields()
 }
 
-/** Lets Kubernetes replace the pods that `check` has held back, each only when all are ready. */
-async function rollOut() {
-  for (; ; await pause(POLL_MS)) {
-    const { metadata, spec, status } = await request('GET', STATEFUL_SET)
-    if (probesCluster(spec.template)) throw new Error('the release was rolled back')
-    const partition = spec.updateStrategy.rollingUpdate?.partition ?? 0
-    const pods = await readPods()
-    if (!pods.some(probesCluster)) {
-      if (partition > 0) await setStrategy('RollingUpdate', null)
-      return
-    }
-    if (status.observedGeneration !== metadata.generation || !pods.every(isReady)) continue
-    const next = pods.findLastIndex(pod => pod.metadata.labels['controller-revision-hash'] !== status.updateRevision)
-    if (next === partition) continue
-    console.log(`replacing ${NAME}-${next}`)
-    await setStrategy('RollingUpdate', { partition: next })
-  }
-}
-
-const STEPS = { check, repair: prepareRepair, 'roll-out': rollOut }
+const STEPS = { check, repair: prepareRepair }
 try {
   await STEPS[process.argv[2]]()
 } catch (error) {

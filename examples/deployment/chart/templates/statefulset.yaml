@@ -21,7 +21,6 @@ spec:
   replicas: {{ .Values.replicas }}
   # No pod is ready before all three run, so they must not wait for each other to start.
   podManagementPolicy: Parallel
-  # It names no partition, because the upgrade hooks may set one.
   updateStrategy: { type: {{ include "rocketmq.updateStrategy" . }} }
   selector:
     # A selector cannot change, so the API server refuses manifests for another number of nodes.

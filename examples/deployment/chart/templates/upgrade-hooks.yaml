@@ -1,15 +1,9 @@
-{{- /* Argo CD runs these as PreSync and PostSync hooks, also in its first sync. So they need no other object of the release. */}}
+{{- /* Argo CD runs these as PreSync hooks, also in its first sync. So they need no other object of the release. */}}
 {{- $upgrade := include "rocketmq.upgrade" . | fromYaml }}
 {{- if $upgrade.hooks }}
 {{- $name := include "rocketmq.name" . }}
 {{- $account := "/var/run/secrets/kubernetes.io/serviceaccount" }}
-{{- $jobs := list (dict "name" "check" "hook" "pre-upgrade" "step" (ternary "repair" "check" $upgrade.repair) "retries" 0 "seconds" (add $upgrade.waitSeconds 240)) }}
-{{- $events := "pre-upgrade" }}
-{{- if and (gt (int .Values.replicas) 1) (not $upgrade.repair) }}
-{{- $jobs = append $jobs (dict "name" "roll-out" "hook" "post-upgrade" "step" "roll-out" "retries" 3 "seconds" 3600) }}
-{{- $events = "pre-upgrade,post-upgrade" }}
-{{- end }}
-{{- $annotations := dict "helm.sh/hook" $events "helm.sh/hook-weight" "-2" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $annotations := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-2" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $metadata := dict "name" (printf "%s-upgrade" $name) "namespace" .Release.Namespace "labels" (include "rocketmq.labels" . | fromYaml) "annotations" $annotations }}
 apiVersion: v1
 kind: ServiceAccount
@@ -35,51 +29,49 @@ kind: ConfigMap
 metadata: {{- toYaml $metadata | nindent 2 }}
 data:
   upgrade-hooks.mjs: | {{- .Files.Get "files/upgrade-hooks.mjs" | nindent 4 }}
-{{- range $jobs }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-{{ .name }}
-  namespace: {{ quote $.Release.Namespace }}
-  labels: {{- include "rocketmq.labels" $ | nindent 4 }}
+  name: {{ $name }}-check
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "rocketmq.labels" . | nindent 4 }}
   annotations:
-    helm.sh/hook: {{ .hook }}
-    # After its account, and before the Job that applies the declaration.
+    helm.sh/hook: pre-upgrade
+    # After its account.
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
-  backoffLimit: {{ .retries }}
-  activeDeadlineSeconds: {{ .seconds }}
+  backoffLimit: 0
+  activeDeadlineSeconds: {{ add $upgrade.waitSeconds 240 }}
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
       labels:
-        {{- include "rocketmq.labels" $ | nindent 8 }}
+        {{- include "rocketmq.labels" . | nindent 8 }}
         app.kubernetes.io/component: upgrade
     spec:
-      {{- include "rocketmq.pod" $ | fromYaml | merge (dict "automountServiceAccountToken" true) | toYaml | nindent 6 }}
+      {{- include "rocketmq.pod" . | fromYaml | merge (dict "automountServiceAccountToken" true) | toYaml | nindent 6 }}
       serviceAccountName: {{ $metadata.name }}
       restartPolicy: Never
       containers:
         # It runs the new image, so one that cannot be pulled stops the upgrade before a broker is replaced.
-        - name: {{ .name }}
-          {{- include "rocketmq.container" $ | nindent 10 }}
+        - name: check
+          {{- include "rocketmq.container" . | nindent 10 }}
           command: [node, /etc/rocketmq/hooks/upgrade-hooks.mjs]
-          args: [{{ .step }}]
+          args: [{{ ternary "repair" "check" $upgrade.repair }}]
           env:
             - { name: NAME, value: {{ quote $name }} }
-            - { name: NAMESPACE, value: {{ quote $.Release.Namespace }} }
-            - { name: REPLICAS, value: {{ quote $.Values.replicas }} }
-            - { name: REPLICA_GROUPS, value: {{ quote $.Values.replicaGroups }} }
+            - { name: NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - { name: REPLICAS, value: {{ quote .Values.replicas }} }
+            - { name: REPLICA_GROUPS, value: {{ quote .Values.replicaGroups }} }
             - { name: WAIT_SECONDS, value: {{ quote $upgrade.waitSeconds }} }
             - { name: TOKEN_FILE, value: {{ $account }}/token }
             - { name: NODE_EXTRA_CA_CERTS, value: {{ $account }}/ca.crt }
-          resources: {{ toJson $.Values.apply.resources }}
+          resources: {{ toJson .Values.apply.resources }}
           volumeMounts:
             - { name: hooks, mountPath: /etc/rocketmq/hooks, readOnly: true }
       volumes:
         - name: hooks
           configMap: { name: {{ $metadata.name }} }
-{{- end }}
 {{- end }}
