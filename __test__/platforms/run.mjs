@@ -3,13 +3,13 @@
  * The output of each check is in build/platforms/.
  */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync } from 'node:fs'
+import { copyFileSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { pathWithoutRust, root } from '../install/project.mjs'
+import { root } from '../install/project.mjs'
 import { install } from './installation.mjs'
 import { inspect } from './macos.mjs'
+import { node, runTests } from './processes.mjs'
 import { glibcOnArm, musl, nodeVersion, oldNode, windows } from './runtimes.mjs'
 
 const LOGS = join(root, 'build/platforms')
@@ -30,6 +30,9 @@ const NEED_TOOLS = new Set([
 const INTEGRATION = readdirSync(join(root, 'build/__test__/integration'), { recursive: true })
   .flatMap(file => /^(.*)\.test\.js$/.exec(file)?.[1] ?? [])
   .filter(name => !NEED_TOOLS.has(basename(name)))
+/** Wine passes each call of a socket through one process, so that dozens of slow links at once miss their timeouts. */
+const TOO_MANY_LINKS = new Set(['network/link-sends-matrix', 'network/receiving-long'])
+const UNDER_WINE = INTEGRATION.filter(name => !TOO_MANY_LINKS.has(name))
 /** Emulation is ten times slower, so ARM gets one file for each native part: sockets, store, TLS, gRPC, elections. */
 const EMULATED = [
   'producer/produce-consume',
@@ -42,22 +45,13 @@ const EMULATED = [
 
 const { values, positionals } = parseArgs({ options: { files: { type: 'string' } }, allowPositionals: true })
 
-/** Runs Node.js and returns its exit code and output. That goes to a file, because Wine cannot write to a pipe of Linux. */
-function node({ command: [program, ...words], env }, args, cwd, log) {
-  const file = openSync(log, 'w')
-  const options = { cwd, env: { ...process.env, PATH: pathWithoutRust, ...env }, stdio: ['ignore', file, file] }
-  const { status } = spawnSync(program, [...words, ...args], options)
-  closeSync(file)
-  return { status, text: readFileSync(log, 'utf8') }
-}
-
 /** A check that gets the installed packages and a runtime for each platform, and removes them afterwards. */
-const withInstalled = (runtimes, check) => async log => {
+const withInstalled = (runtimes, check) => async logs => {
   const systems = []
   try {
     for (const [platform, runtime] of Object.entries(runtimes))
       systems.push({ runtime: runtime?.(), ...(await install(platform)) })
-    return check(systems, log)
+    return await check(systems, logs)
   } finally {
     for (const { runtime, project } of systems) {
       runtime?.stop?.()
@@ -67,24 +61,35 @@ const withInstalled = (runtimes, check) => async log => {
 }
 
 /** Runs visit.cjs on the directory `data`. */
-function visit({ runtime, project }, data, number, log) {
+async function visit({ runtime, project }, data, number, logs) {
   copyFileSync(join(root, '__test__/platforms/visit.cjs'), join(project.directory, 'visit.cjs'))
-  const { text } = node(runtime, ['visit.cjs', data, number], project.directory, log)
+  const { text } = await node(runtime, ['visit.cjs', data, number], project.directory, join(logs, 'visit.log'))
   assert.ok(text.endsWith('visited\n'), `visit ${number} by ${runtime.command[0]} failed`)
 }
 
+async function command({ runtime, directory }, words, logs) {
+  const { status } = await node(runtime, ['dist/cli/main.js', ...words], directory, join(logs, 'command.log'))
+  assert.equal(status, 0, `the command ${words.join(' ')} failed`)
+}
+
+/** The files that `--files` names, or that lie in the directories that it names. */
+function chosenFiles(usual) {
+  if (values.files === undefined) return usual
+  return values.files.split(',').flatMap(given => {
+    const found = INTEGRATION.filter(name => name === given || name.startsWith(`${given}/`))
+    assert.ok(found.length > 0, `${given} is no file or directory of the integration tests that can run here`)
+    return found
+  })
+}
+
 const tests = (platform, runtimeOf, names) =>
-  withInstalled({ [platform]: runtimeOf }, ([system], log) => {
-    const { runtime, project, directory } = system
-    const data = join(project.directory, 'data')
-    visit(system, data, 0, log)
-    assert.equal(node(runtime, ['dist/cli/main.js', 'store', 'verify', data], directory, log).status, 0, 'store verify')
-    const files = (values.files?.split(',') ?? names).map(name => `build/__test__/integration/${name}.test.js`)
-    const options = ['--test', '--test-reporter=spec', '--test-concurrency=2', `--test-timeout=${10 * 60_000}`]
-    const { status, text } = node(runtime, [...options, ...files], directory, log)
-    const count = what => new RegExp(`^ℹ ${what} (\\d+)`, 'm').exec(text)?.[1]
-    const counts = `${count('pass')} of ${count('tests')} tests passed, ${count('skipped')} skipped`
-    assert.equal(status, 0, counts)
+  withInstalled({ [platform]: runtimeOf }, async ([system], logs) => {
+    const data = join(system.project.directory, 'data')
+    await visit(system, data, 0, logs)
+    await command(system, ['store', 'verify', data], logs)
+    const { tests, pass, skipped, failed } = await runTests(system, chosenFiles(names), logs)
+    const counts = `${pass} of ${tests} tests passed, ${skipped} skipped`
+    assert.ok(failed.length === 0, `${counts}; repeat the rest with --files ${failed.join(',')}`)
     return counts
   })
 
@@ -94,34 +99,33 @@ const macos = cpu =>
     return 'architecture, imports and exports are right; not run'
   })
 
-const movedDirectory = withInstalled({ 'linux-x64-gnu': THIS_NODE, 'win32-x64-msvc': windows }, (systems, log) => {
-  for (const first of [0, 1]) {
-    const data = join(systems[first].project.directory, 'data')
-    for (const number of [0, 1, 2, 3]) {
-      // Windows cannot hold the names that Linux gave to these directories, so the copy is without them.
-      if (first === 0 && number === 1) rmSync(join(data, 'consumequeue'), { recursive: true })
-      visit(systems[(first + number) % 2], data, number, log)
+const movedDirectory = withInstalled(
+  { 'linux-x64-gnu': THIS_NODE, 'win32-x64-msvc': windows },
+  async (systems, logs) => {
+    for (const first of [0, 1]) {
+      const data = join(systems[first].project.directory, 'data')
+      for (const number of [0, 1, 2, 3]) {
+        // Windows cannot hold the names that Linux gave to these directories, so the copy is without them.
+        if (first === 0 && number === 1) rmSync(join(data, 'consumequeue'), { recursive: true })
+        await visit(systems[(first + number) % 2], data, number, logs)
+      }
     }
+    return 'between Linux and Windows, both ways, after a stop and after a kill'
   }
-  return 'between Linux and Windows, both ways, after a stop and after a kill'
-})
+)
 
 /** The test runner of this version lacks too much, so it gets a program and commands. */
-const oldestNode = withInstalled({ 'linux-x64-gnu': () => oldNode(OLDEST_NODE) }, ([system], log) => {
-  const { runtime, project, directory } = system
-  const data = join(project.directory, 'data')
-  for (const number of [0, 1, 2]) visit(system, data, number, log)
-  for (const words of [
-    ['store', 'verify', data],
-    ['store', 'stats', data],
-    ['demo', '--messages=1000']
-  ])
-    assert.equal(node(runtime, ['dist/cli/main.js', ...words], directory, log).status, 0, words.join(' '))
+const oldestNode = withInstalled({ 'linux-x64-gnu': () => oldNode(OLDEST_NODE) }, async ([system], logs) => {
+  const data = join(system.project.directory, 'data')
+  for (const number of [0, 1, 2]) await visit(system, data, number, logs)
+  await command(system, ['store', 'verify', data], logs)
+  await command(system, ['store', 'stats', data], logs)
+  await command(system, ['demo', '--messages=1000'], logs)
   return `the library and commands on Node.js ${OLDEST_NODE}`
 })
 
 const CHECKS = {
-  'win32-x64-msvc': tests('win32-x64-msvc', windows, INTEGRATION),
+  'win32-x64-msvc': tests('win32-x64-msvc', windows, UNDER_WINE),
   'moved-directory': movedDirectory,
   'linux-x64-musl': tests('linux-x64-musl', () => musl('x64'), INTEGRATION),
   'linux-arm64-gnu': tests('linux-arm64-gnu', glibcOnArm, EMULATED),
@@ -135,12 +139,10 @@ const CHECKS = {
 
 const chosen = positionals.length > 0 ? positionals : Object.keys(CHECKS)
 for (const name of chosen) assert.ok(name in CHECKS, `${name} is none of ${Object.keys(CHECKS).join(', ')}`)
-mkdirSync(LOGS, { recursive: true })
 for (const [index, name] of chosen.entries()) {
-  const [log, start] = [join(LOGS, `${name}.log`), Date.now()]
-  rmSync(log, { force: true })
-  console.log(`${name} (${index + 1} of ${chosen.length}), output in build/platforms/${name}.log`)
-  const outcome = await CHECKS[name](log).catch(error => {
+  const [logs, start] = [join(LOGS, name), Date.now()]
+  console.log(`${name} (${index + 1} of ${chosen.length}), output in build/platforms/${name}/`)
+  const outcome = await CHECKS[name](logs).catch(error => {
     process.exitCode = 1
     return `FAILED: ${error.message}`
   })
