@@ -122,7 +122,7 @@ export class Cli {
 
   /** Presses Ctrl-C, or sends another signal, and waits for the end. */
   interrupt(signal: NodeJS.Signals = 'SIGINT'): Promise<number | string | null> {
-    if (RELAYS_SIGNALS) this.#process.send(signal)
+    if (RELAYS_SIGNALS && signal !== 'SIGKILL') this.#process.send(signal)
     else this.#process.kill(signal)
     return this.exited()
   }

@@ -9,7 +9,9 @@ const topic = 'Orders'
 /** The timeout of a request for a page, which a backup must not wait for. */
 const PAGE_TIMEOUT_MS = 30_000
 
-it('a backup does not wait for the frozen node of a slave', async () => {
+const skip = process.platform === 'win32' && 'Windows has no SIGSTOP'
+
+it('a backup does not wait for the frozen node of a slave', { skip }, async () => {
   await using site = await (await Site.plan()).start()
   await site.createTopic(topic)
   await using producer = await startProducer(site)

@@ -40,9 +40,10 @@ async function fill(server: Server | Cluster): Promise<Admin> {
 
 /**
  * The directory of a running broker is what a kill would leave. Its large files that follow from the log are left out.
+ * So is its lock, which Windows does not let others read.
  */
 function copyAsCrashed(running: string, dataDir: string): void {
-  cpSync(running, dataDir, { recursive: true, filter: path => !/(index|timerwheel|\.tmp)$/.test(path) })
+  cpSync(running, dataDir, { recursive: true, filter: path => !/(index|timerwheel|lock|\.tmp)$/.test(path) })
 }
 
 async function doctor({ nameServerAddress }: Server | Cluster): Promise<string> {
