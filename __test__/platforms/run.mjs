@@ -87,8 +87,8 @@ const tests = (platform, runtimeOf, names) =>
     const data = join(system.project.directory, 'data')
     await visit(system, data, 0, logs)
     await command(system, ['store', 'verify', data], logs)
-    const { tests, pass, skipped, failed } = await runTests(system, chosenFiles(names), logs)
-    const counts = `${pass} of ${tests} tests passed, ${skipped} skipped`
+    const { tests: all, pass, skipped, failed } = await runTests(system, chosenFiles(names), logs)
+    const counts = `${pass} of ${all} tests passed, ${skipped} skipped`
     assert.ok(failed.length === 0, `${counts}; repeat the rest with --files ${failed.join(',')}`)
     return counts
   })
