@@ -5,7 +5,7 @@ import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathWithoutRust } from '../install/project.mjs'
 
-const TIMEOUT_MS = 15 * 60_000
+const TIMEOUT_MS = 10 * 60_000
 const FILES_AT_ONCE = 2
 
 /** Resolves with the exit code and the output. That goes to a file, because Wine cannot write to a pipe of Linux. */
