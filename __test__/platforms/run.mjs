@@ -72,12 +72,13 @@ async function command({ runtime, directory }, words, logs) {
   assert.equal(status, 0, `the command ${words.join(' ')} failed`)
 }
 
-/** The files that `--files` names, or that lie in the directories that it names. */
+/** The files that `--files` names, and those of the usual ones that lie in the directories that it names. */
 function chosenFiles(usual) {
   if (values.files === undefined) return usual
   return values.files.split(',').flatMap(given => {
-    const found = INTEGRATION.filter(name => name === given || name.startsWith(`${given}/`))
-    assert.ok(found.length > 0, `${given} is no file or directory of the integration tests that can run here`)
+    const inDirectory = usual.filter(name => name.startsWith(`${given}/`))
+    const found = INTEGRATION.includes(given) ? [given] : inDirectory
+    assert.ok(found.length > 0, `${given} is no file of the integration tests, and no directory of those that this check runs`)
     return found
   })
 }
