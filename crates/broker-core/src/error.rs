@@ -76,8 +76,9 @@ pub enum BrokerError {
 }
 
 /// A failure of the store as a refusal, with its causes.
-pub(crate) fn store_error(error: StoreError) -> Refusal {
+pub(crate) fn store_error(error: impl Into<Box<dyn std::error::Error>>) -> Refusal {
+    let error = error.into();
     // Clients wait for a broker that is not available.
-    let code = if matches!(error, StoreError::Repairing { .. }) { SERVICE_NOT_AVAILABLE } else { SYSTEM_ERROR };
-    Refusal::new(code, rocketmq_log::with_causes(&error))
+    let is_repairing = matches!(error.downcast_ref(), Some(StoreError::Repairing { .. }));
+    Refusal::new(if is_repairing { SERVICE_NOT_AVAILABLE } else { SYSTEM_ERROR }, rocketmq_log::with_causes(&*error))
 }

@@ -5,6 +5,7 @@ use serde::Serialize;
 use ts_rs::TS;
 
 use crate::context::Core;
+use crate::error::store_error;
 use crate::limits;
 use crate::services::timer::Timers;
 
@@ -33,8 +34,7 @@ pub fn next(core: &Core, search: &str, count: usize) -> Result<NextTimers, Refus
     let Some(timers) = &core.timers else { return Ok(NextTimers::default()) };
     let search = search.to_lowercase();
     let is_wanted = |topic: &str| topic.to_lowercase().contains(&search);
-    let (found, is_partial) =
-        Timers::upcoming(timers, &core.writer, &is_wanted, count).map_err(Refusal::system_error)?;
+    let (found, is_partial) = Timers::upcoming(timers, &core.writer, &is_wanted, count).map_err(store_error)?;
     let timers = found.iter().map(|each| NextTimer { queue_offset: each.queue_offset, due_at: each.due_ms });
     Ok(NextTimers { timers: timers.collect(), is_partial })
 }

@@ -76,8 +76,7 @@ pub struct TimerStats {
 
 impl TimerStats {
     pub(crate) fn load(file: ConfigFile) -> Self {
-        let progress = Mutex::new(Progress { caught_up_ms: file.now_ms(), ..Progress::default() });
-        Self { metrics: Snapshot::new(file.load_or_reset(), file, None), progress }
+        Self { metrics: Snapshot::new(file.load_or_reset(), file, None), progress: Mutex::default() }
     }
 
     /// Drops the counters of deleted topics for which nothing waits.

@@ -27,7 +27,7 @@ pub(super) fn query_message_copies(Call { core, request, out, .. }: Call<'_>) ->
     let found = copies::find(core, topic, group, key)?;
     // After the copies, so that one that is dropped in between is not missed by both.
     let gaps = match (group, key) {
-        (Some(group), IndexKey::Unique(id)) => copies::gaps(core, topic, group, id).map_err(Refusal::system_error)?,
+        (Some(group), IndexKey::Unique(id)) => copies::gaps(core, topic, group, id)?,
         _ => copies::Gaps::default(),
     };
     let times = [

@@ -101,7 +101,7 @@ pub fn preview_expiry(core: &Core, topic: &str, before_ms: i64) -> Result<TopicS
 pub fn preview_purge(core: &Core, topic: &str, before_ms: i64) -> Result<TopicStorage, Refusal> {
     let stored = storage(core, topic, Some(before_ms))?;
     let positions = waiting_before(core, topic, before_ms).map_err(store_error)?;
-    let waiting = waiting_copies::count(core, topic, positions).map_err(Refusal::system_error)?;
+    let waiting = waiting_copies::count(core, topic, positions).map_err(store_error)?;
     Ok(TopicStorage { waiting: Some(waiting), ..stored })
 }
 

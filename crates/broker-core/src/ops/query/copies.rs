@@ -66,7 +66,11 @@ pub struct Gaps {
 }
 
 /// The gaps in a group's copies of one message.
-pub fn gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, StoreError> {
+pub fn gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, Refusal> {
+    read_gaps(core, topic, group, id).map_err(store_error)
+}
+
+fn read_gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, StoreError> {
     let (store, dlq, mut gaps) = (&core.store, names::dlq_topic(group), Gaps::default());
     for name in failure_topics(core, topic, group) {
         let Some((position, stored_ms)) = store.newest_dropped(&name, IndexKey::Unique(id))? else { continue };
