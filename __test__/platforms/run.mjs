@@ -78,7 +78,10 @@ function chosenFiles(usual) {
   return values.files.split(',').flatMap(given => {
     const inDirectory = usual.filter(name => name.startsWith(`${given}/`))
     const found = INTEGRATION.includes(given) ? [given] : inDirectory
-    assert.ok(found.length > 0, `${given} is no file of the integration tests, and no directory of those that this check runs`)
+    assert.ok(
+      found.length > 0,
+      `${given} is no file of the integration tests, and no directory of those that this check runs`
+    )
     return found
   })
 }
