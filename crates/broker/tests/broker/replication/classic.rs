@@ -1,5 +1,7 @@
 //! A master and a slave with fixed roles.
 
+use rocketmq_env::VirtualClock;
+
 use super::*;
 
 const ASYNC: &str = "brokerRole=ASYNC_MASTER";
@@ -176,4 +178,27 @@ fn a_slave_that_is_restarted_as_master_delivers_what_still_waits_and_nothing_els
     master.server.broker.set_writable(false).unwrap();
     until("progress follows", || in_step(GET_TIMER_CHECK_POINT) && in_step(GET_ALL_DELAY_OFFSET));
     Replica::start(slave.stop(), "").until_has(&["early", "early", "late", "late"]);
+}
+
+#[test]
+fn a_slave_counts_a_timer_as_waiting_until_its_master_has_delivered_it() {
+    let is_waiting = |replica: &Replica, id| {
+        let copies = replica.call(QUERY_MESSAGE_COPIES, &[("topic", "T"), ("msgId", id)]);
+        assert_eq!(copies.records().len(), 1);
+        !copies.field("dueTimes").is_empty()
+    };
+    let group = Group::new();
+    let (master, slave) = (group.start(ASYNC), group.start(SLAVE));
+    master.peer().send("T", 0, b"late", "TIMER_DELAY_SEC\u{1}600\u{2}UNIQ_KEY\u{1}LATE");
+    master.peer().send("T", 0, b"early", "TIMER_DELAY_MS\u{1}500\u{2}UNIQ_KEY\u{1}EARLY");
+    slave.until_has(&["early"]);
+    until("the slave learns of the delivery", || !is_waiting(&slave, "EARLY"));
+    assert!(is_waiting(&slave, "LATE"));
+
+    // Nobody delivers it while the master is down, although its time passes.
+    master.stop();
+    let an_hour_later = Arc::new(VirtualClock::new(SystemClock::new().now_ms() + 3_600_000));
+    let settings = format!("namesrvAddr={} {SLAVE}", group.0.local_addr());
+    let slave = Replica::start_on(Some(an_hour_later), None, slave.stop(), &settings);
+    assert_eq!([is_waiting(&slave, "EARLY"), is_waiting(&slave, "LATE")], [false, true]);
 }
