@@ -61,8 +61,9 @@ impl Reviver {
         // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
         let replayed_ms = if has_timers(writer) {
             let delivered_ms = writer.stats.timers.progress.lock().delivered_ms;
-            // Wall time and uptime may be rounded a millisecond apart, but an ack's slot starts at least that much before its time.
-            now_ms - (writer.clock.now_ms() - delivered_ms).max(0)
+            let behind_ms = writer.clock.now_ms() - delivered_ms;
+            // Wall time and uptime may be rounded a millisecond apart.
+            if behind_ms > 0 { now_ms - behind_ms - 1 } else { now_ms }
         } else {
             now_ms
         };

@@ -124,10 +124,13 @@ impl Timers {
     /// Takes the progress from a checkpoint, as long as this service has not delivered anything itself. What fell due
     /// since then still waits, and may be the ack of a pop whose invisible time has passed.
     fn report_checkpoint(&self, read_ms: i64, queue_offset: i64) {
+        let now_ms = self.writer.clock.now_ms();
         let mut progress = self.writer.stats.timers.progress.lock();
         progress.queue_offset = queue_offset;
-        progress.delivered_ms = read_ms.saturating_sub(1);
-        progress.caught_up_ms = self.writer.clock.now_ms();
+        // What is due exactly at the start of a slot was in the slot before. A checkpoint of a clock that ran ahead
+        // says nothing of the timers that come after it.
+        progress.delivered_ms = read_ms.min(now_ms);
+        progress.caught_up_ms = now_ms;
     }
 
     /// How many messages are overdue, and how many are due within each bound (seconds from now) and not within the one before.

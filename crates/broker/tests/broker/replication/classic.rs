@@ -190,7 +190,9 @@ fn a_slave_counts_a_timer_as_waiting_until_its_master_has_delivered_it() {
     let group = Group::new();
     let (master, slave) = (group.start(ASYNC), group.start(SLAVE));
     master.peer().send("T", 0, b"late", "TIMER_DELAY_SEC\u{1}600\u{2}UNIQ_KEY\u{1}LATE");
-    master.peer().send("T", 0, b"early", "TIMER_DELAY_MS\u{1}500\u{2}UNIQ_KEY\u{1}EARLY");
+    // A whole second is the last moment of one slot, and the time that the checkpoint gives for the next.
+    let whole_second = (SystemClock::new().now_ms() / 1_000 + 2) * 1_000;
+    master.peer().send("T", 0, b"early", &format!("TIMER_DELIVER_MS\u{1}{whole_second}\u{2}UNIQ_KEY\u{1}EARLY"));
     slave.until_has(&["early"]);
     until("the slave learns of the delivery", || !is_waiting(&slave, "EARLY"));
     assert!(is_waiting(&slave, "LATE"));
