@@ -16,7 +16,6 @@ use crate::context::Core;
 use crate::error::{Attempt, store_error};
 use crate::group::limits::wake_limited;
 use crate::limits;
-use crate::metrics::queues::{self, Position};
 use crate::ops::lite;
 use crate::ops::offload::follow_up;
 use crate::persist::{Table, Written};
@@ -142,8 +141,12 @@ fn offsets_for_members(core: &Core, request: &ResetOffsetRequestHeader<'_>) -> R
 
 /// The offset of the first message stored at or after a time; a negative time means the end of the queue.
 fn offset_at(core: &Core, topic: &str, queue_id: i32, timestamp: i64) -> Result<i64, Refusal> {
-    let position = if timestamp < 0 { Position::End } else { Position::Time(timestamp, Boundary::Lower) };
-    Ok(queues::offset_at(core, topic, queue_id, position)?.max(0))
+    let offset = if timestamp < 0 {
+        core.store.max_offset(topic, queue_id)
+    } else {
+        core.store.offset_by_time(topic, queue_id, timestamp, Boundary::Lower)
+    };
+    Ok(offset.map_err(store_error)?.max(0))
 }
 
 fn checked_offset(core: &Core, topic: &str, queue_id: i32, offset: i64) -> Result<i64, Refusal> {
