@@ -13,7 +13,7 @@ const FILE_BYTES: usize = 4_096;
 /// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct TimerCheckpoint {
-    /// Messages due before this time, milliseconds since the epoch, were delivered.
+    /// The slots that start before this time, milliseconds since the epoch, were delivered: all that was due by then.
     pub(super) read_ms: i64,
     /// Up to here the log is on disk.
     pub(super) log_end: i64,
