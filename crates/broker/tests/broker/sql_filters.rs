@@ -86,21 +86,23 @@ fn wait_from(consumer: &mut Peer, offset: &str) {
 #[test]
 fn a_waiting_pull_is_answered_by_a_message_that_matches_and_by_no_other() {
     let (clock, server) = start();
-    let (mut consumer, mut producer) = (server.connect(), server.connect());
-    producer.send("T", 0, b"first", "");
-    subscribe(&mut consumer, "a > 5");
-    wait_from(&mut consumer, "1");
+    // One connection, so that the pull waits again before the next message comes. If one comes while another thread
+    // reads for the pull, that ends with the request to pull again.
+    let mut peer = server.connect();
+    peer.send("T", 0, b"first", "");
+    subscribe(&mut peer, "a > 5");
+    wait_from(&mut peer, "1");
     for _ in 0..3 {
-        producer.send("T", 0, b"no", "a\u{1}1\u{2}");
+        peer.send("T", 0, b"no", "a\u{1}1\u{2}");
     }
-    producer.send("T", 0, b"yes", "a\u{1}7\u{2}");
-    let found = consumer.receive();
+    peer.send("T", 0, b"yes", "a\u{1}7\u{2}");
+    let found = peer.receive();
     assert_eq!((found.code, bodies(&found)), (response_code::SUCCESS, vec![&b"yes"[..]]), "{found:?}");
 
-    wait_from(&mut consumer, "5");
-    producer.send("T", 0, b"no", "a\u{1}1\u{2}");
+    wait_from(&mut peer, "5");
+    peer.send("T", 0, b"no", "a\u{1}1\u{2}");
     clock.advance(Duration::from_secs(21));
-    let nothing = consumer.receive();
+    let nothing = peer.receive();
     assert_eq!(nothing.number("nextBeginOffset"), 6, "what did not match is not looked at again: {nothing:?}");
 }
 
