@@ -283,7 +283,11 @@ describe('changing the peers', { concurrency: 2 }, () => {
     const isIncomplete = async (): Promise<boolean> =>
       (await admin.replicas.get('broker-a')).replicas.some(each => each.alive && !each.eligible)
     await until('the survivor is not complete', isIncomplete, WAIT)
+    // The survivor reports what its own controller has stored, and the other two can decide without it.
     await machines.stop(0, 1)
+    await machines.start([1], [0, 1, 2])
+    await until('a majority with the survivor says so too', isIncomplete, WAIT)
+    await machines.stop(1)
     for (const machine of [0, 1]) rmSync(machines.data(machine), { recursive: true })
     await until('it has no quorum', () => admin.peers.previewRecovery(machines.address(2)), WAIT)
 
