@@ -24,6 +24,8 @@ const SECURED = {
   client: { credentials: keyOf('root') }
 }
 
+const stateFile = (dataDir: string) => join(dataDir, 'config', 'clusterState.json')
+
 describe('the standby of a secured cluster', () => {
   it('serves no group without users after a take-over, with its log elsewhere or without a record', async () => {
     await using first = await (await Site.plan(SECURED)).start()
@@ -61,6 +63,10 @@ describe('the standby of a secured cluster', () => {
     await using second = await Site.plan({ env: SECURED.env })
     const standby = second.nodes[0]!
     const { dataDir } = standby
+    // A cluster does not begin to count as secured while an open node runs in it.
+    await until('the cluster counts as secured', () =>
+      first.nodes.every(node => readFileSync(stateFile(node.dataDir), 'utf8').includes('users,permissions'))
+    )
     await standby.start([...first.asStandby, '--allow-unsecured'])
     await first.ready([standby])
     await standby.stop()
@@ -73,7 +79,7 @@ describe('the standby of a secured cluster', () => {
     // As if the cluster had required client certificates too.
     const copy = second.path('copy')
     cpSync(dataDir, copy, { recursive: true })
-    const state = join(copy, 'config', 'clusterState.json')
+    const state = stateFile(copy)
     writeFileSync(state, readFileSync(state, 'utf8').replace('users,permissions', '$&,tls,clientCertificates'))
 
     const { stdout, stderr } = await succeeds(['site', 'take-over', dataDir, '--yes', '--force'])
