@@ -23,9 +23,11 @@ const NEED_TOOLS = new Set([
   'console-page',
   'documented-programs',
   'examples',
+  'job-queue-example',
   'option-types',
   'other-realm',
-  'package'
+  'package',
+  'token-stream'
 ])
 const INTEGRATION = readdirSync(join(root, 'build/__test__/integration'), { recursive: true })
   .flatMap(file => /^(.*)\.test\.js$/.exec(file)?.[1] ?? [])
