@@ -14,6 +14,7 @@ const CHEAP_BUILT_INS = new Set(
 const RECORDER = `
 const Module = require('node:module')
 const { writeSync } = require('node:fs')
+const preloaded = new Set(Object.keys(require.cache))
 const builtIns = new Set()
 const original = Module.prototype.require
 Module.prototype.require = function (id) {
@@ -23,7 +24,8 @@ Module.prototype.require = function (id) {
 const modules = []
 const bundle = require('./dist/bundle.js')
 for (const [id, define] of Object.entries(bundle)) bundle[id] = (...given) => (modules.push(id), define(...given))
-process.on('exit', () => writeSync(1, JSON.stringify({ files: Object.keys(require.cache), modules, builtIns: [...builtIns] })))
+const files = () => Object.keys(require.cache).filter(file => !preloaded.has(file))
+process.on('exit', () => writeSync(1, JSON.stringify({ files: files(), modules, builtIns: [...builtIns] })))
 `
 
 interface Budget {
