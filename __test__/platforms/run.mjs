@@ -20,6 +20,7 @@ const THIS_NODE = () => ({ command: [process.execPath] })
 const NEED_TOOLS = new Set([
   'alert-rules',
   'bundlers',
+  'compiler-messages',
   'console-page',
   'documented-programs',
   'examples',
