@@ -180,7 +180,7 @@ describe('the documentation', () => {
         .match(/^```.*?^```/gms)!
         .map(block => block.replaceAll(/ +(?:#|\/\/) .*/g, '')),
       figures: prose(readme)
-        .match(/\d+(?:,\d{3})+|\d+ MB/g)!
+        .match(/\d+(?:[.,]\d+)+|\d+ MB/g)!
         .sort()
     }))
     assert.deepEqual(chinese, english)
