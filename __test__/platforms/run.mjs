@@ -20,7 +20,6 @@ const THIS_NODE = () => ({ command: [process.execPath] })
 const NEED_TOOLS = new Set([
   'alert-rules',
   'bundlers',
-  'compiler-messages',
   'console-page',
   'documented-programs',
   'examples',
@@ -35,7 +34,9 @@ const INTEGRATION = readdirSync(join(root, 'build/__test__/integration'), { recu
   .filter(name => !NEED_TOOLS.has(basename(name)))
 /** Wine passes each call of a socket through one process, so that dozens of slow links at once miss their timeouts. */
 const TOO_MANY_LINKS = new Set(['network/link-sends-matrix', 'network/receiving-long'])
-const UNDER_WINE = INTEGRATION.filter(name => !TOO_MANY_LINKS.has(name))
+/** Wine cannot make junctions. */
+const NEEDS_JUNCTIONS = 'package/compiler-messages'
+const UNDER_WINE = INTEGRATION.filter(name => !TOO_MANY_LINKS.has(name) && name !== NEEDS_JUNCTIONS)
 /** Emulation is ten times slower, so ARM gets one file for each native part: sockets, store, TLS, gRPC, elections. */
 const EMULATED = [
   'producer/produce-consume',
