@@ -1,6 +1,7 @@
 //! Users, policies, their file and their settings.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
+mod checks;
 mod decisions;
 mod nodes;
 mod plain_acl;
