@@ -17,7 +17,10 @@ const failures = []
 
 /** Without `--workspace` cargo would resolve other features than for the tests, and compile everything again. */
 function buildGenerator() {
-  const build = ['build', '--quiet', '--workspace', '--example', 'typescript', LIST_ARTIFACTS]
+  const example = ['--example=typescript', '--features=rocketmq-broker/typescript']
+  // That feature compiles the store again, and the generator does not run its code.
+  const unoptimized = '--config=profile.dev.package.rocketmq-store.opt-level=0'
+  const build = ['build', '--workspace', ...example, unoptimized, LIST_ARTIFACTS]
   const options = { cwd: root, stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8', maxBuffer: Infinity }
   return artifactsIn(execFileSync('cargo', build, options)).find(({ target }) => target.name === 'typescript')
     .executable

@@ -6,7 +6,6 @@ use std::io;
 use rocketmq_auth::{TlsMode, User, seal_for};
 use rocketmq_codec::{Refusal, response_code};
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::error::store_error;
@@ -24,9 +23,9 @@ const ATTEMPTS: usize = 10;
 const GENERATED_KEYS: [&str; 3] = ["credentials.json", "server.key", "server.pem"];
 
 /// The first line of a state, which tells the caller what else to copy.
-#[derive(Debug, Serialize, Deserialize, TS)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "BackupSummary")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "BackupSummary"))]
 pub struct Summary {
     broker_name: String,
     /// The id of the log, which all its replicas share. An emptied or restored store gets a new one.
@@ -61,8 +60,9 @@ pub struct Summary {
 }
 
 /// What a broker asks of its clients, as 0.6.0 has recorded it.
-#[derive(Debug, Default, Serialize, Deserialize, TS)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct Protection {
     users: bool,
     permissions: bool,
@@ -70,8 +70,9 @@ struct Protection {
 }
 
 /// The part of `directory.json` that a backup passes on. `ts/data-directory/record.ts` writes that file.
-#[derive(Debug, Default, Serialize, Deserialize, TS)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct DirectoryRecord {
     inherits: BTreeMap<String, String>,
     requires: Protection,
@@ -185,7 +186,8 @@ fn term(core: &Core) -> String {
 }
 
 /// A request for a page of the log.
-#[derive(Debug, Deserialize, TS)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct LogRequest {
     /// That of the state. After a restart or an election, the log may have other records at its last positions.
     term: String,

@@ -10,7 +10,6 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use smol_str::SmolStr;
-use ts_rs::TS;
 
 use super::Groups;
 use super::rate_window::{Quota, RateWindow};
@@ -61,8 +60,8 @@ impl Allowance<'_> {
 }
 
 /// The limits of a group, and the one that keeps its messages waiting. The names are those of the TypeScript API.
-#[derive(Debug, Serialize, TS)]
-#[ts(optional_fields)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct LimitReport {
     #[serde(flatten)]
     limits: GroupLimits,
@@ -70,8 +69,9 @@ pub struct LimitReport {
     reached: Option<GroupLimit>,
 }
 
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 enum GroupLimit {
     MaxInFlight,
     RateLimit,

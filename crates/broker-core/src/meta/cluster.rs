@@ -9,7 +9,6 @@ use parking_lot::{Mutex, MutexGuard};
 use rocketmq_auth::Checks;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use super::live_config::LiveConfig;
 use super::node_wide::NodeWide;
@@ -49,8 +48,9 @@ pub struct FurtherSet {
 }
 
 /// Where the history of a former cluster ends in the log of a replica group that has taken it over.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct TakeOver {
     /// The id of the former cluster.
     pub cluster_id: String,

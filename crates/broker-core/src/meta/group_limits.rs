@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 
 use rocketmq_codec::excerpt;
 use serde::Serialize;
-use ts_rs::TS;
 
 pub(super) const MAX_IN_FLIGHT: &str = "limit.inflight";
 pub(super) const RATE: &str = "limit.rate";
@@ -15,9 +14,9 @@ const IN_FLIGHT_RANGE: RangeInclusive<usize> = 1..=1_000_000;
 const RATE_RANGE: RangeInclusive<f64> = 0.000_01..=1_000_000.0;
 
 /// The limits of a group on one broker. At least one is set.
-#[derive(Debug, Clone, Copy, Serialize, TS)]
+#[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub(crate) struct GroupLimits {
     /// Messages that its consumers may hold at a time.
     #[serde(skip_serializing_if = "Option::is_none")]

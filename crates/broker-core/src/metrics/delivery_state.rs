@@ -2,14 +2,13 @@
 
 use rocketmq_codec::Refusal;
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::group::checkpoints::{OpenMessage, SourceName};
 
-#[derive(Debug, Clone, Copy, Serialize, TS)]
+#[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "DeliveryStage")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "DeliveryStage"))]
 enum Stage {
     /// This broker does not have the group.
     NoGroup,
@@ -29,9 +28,9 @@ enum Stage {
 }
 
 /// The state of a message in a group.
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct DeliveryState {
     stage: Stage,
     /// Earlier orderly pops of it, which its record does not count.

@@ -11,7 +11,6 @@ use rocketmq_codec::{Refusal, excerpt, response_code};
 use serde::Serialize;
 use serde_json::{Value, json};
 use smol_str::SmolStr;
-use ts_rs::TS;
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -493,15 +492,17 @@ pub fn list(
 }
 
 /// Some lite topics of a parent.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct LiteTopicPage {
     total: usize,
     lite_topics: Vec<ListedLiteTopic>,
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct ListedLiteTopic {
     name: SmolStr,
     min_offset: i64,

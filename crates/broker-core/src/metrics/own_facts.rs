@@ -1,7 +1,6 @@
 //! What this broker adds to Apache's [runtime info](super::runtime_info), for `doctor` and the console.
 
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::backup_age::backup_overdue_ms;
 use super::schedules::blocked_schedules;
@@ -13,9 +12,9 @@ const NAMED_SCHEDULES: usize = 3;
 const NAMED_TOPICS: usize = 10;
 
 /// The entries of the runtime info that only this package's broker has. Counts are since its start.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct OwnFacts {
     package_version: &'static str,
     bind_address: String,

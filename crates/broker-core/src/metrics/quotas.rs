@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::meta::creators::Kind as Created;
@@ -13,8 +12,8 @@ use crate::quota::{Account, Limit, Quota, Reading, Subject};
 use crate::stats::page::{Kind, Page};
 
 /// The use of one limit by one user or topic on this broker.
-#[derive(Debug, Serialize, TS)]
-#[ts(rename = "QuotaUsage")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "QuotaUsage"))]
 pub struct Usage {
     /// The user or topic.
     pub subject: Subject,

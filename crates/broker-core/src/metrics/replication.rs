@@ -1,7 +1,6 @@
 //! Role and replication lag, for the runtime info and for Prometheus. A broker that does not replicate has none of it.
 
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::config::BrokerRole;
 use crate::context::Core;
@@ -9,9 +8,9 @@ use crate::stats::page::Page;
 use crate::time::cluster_clock::Trust;
 
 /// The entries of the runtime info that a replica has. Its metrics describe the numbers.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct ReplicationFacts {
     broker_role: &'static str,
     broker_id: i64,

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_codec::Refusal;
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::meta::schedules::progress::Fired;
@@ -13,8 +12,9 @@ use crate::services::scheduler::Plan;
 use crate::stats::page::{Kind, Page};
 
 /// A schedule as administrators see it.
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct ScheduleView {
     name: String,
     topic: String,

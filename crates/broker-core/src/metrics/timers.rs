@@ -2,7 +2,6 @@
 
 use rocketmq_codec::Refusal;
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::error::store_error;
@@ -13,16 +12,18 @@ use crate::services::timer::Timers;
 const MAX_COUNT: usize = 1_000;
 
 /// The positions of timer messages, by due time. It has nothing of their content, which needs further permissions.
-#[derive(Default, Serialize, TS)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct NextTimers {
     timers: Vec<NextTimer>,
     /// An earlier one may be missing.
     is_partial: bool,
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct NextTimer {
     queue_offset: i64,
     due_at: i64,

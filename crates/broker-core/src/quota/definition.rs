@@ -5,7 +5,6 @@ use std::fmt;
 
 use rocketmq_codec::excerpt;
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use crate::names;
 
@@ -16,9 +15,9 @@ const UNLIMITED: i64 = -1;
 const MAX_USER_NAME_BYTES: usize = 255;
 
 /// Whom a quota is for. Its text is `Default`, `User:name` or `Topic:name`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-#[ts(type = "string")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(type = "string"))]
 pub enum Subject {
     /// Each user, for the limits that its own quota does not have.
     Default,
@@ -58,8 +57,9 @@ impl TryFrom<String> for Subject {
 }
 
 /// One figure of a quota. The names are those of the TypeScript API.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub enum Limit {
     /// Messages that are sent.
     SendMessagesPerSecond,
@@ -121,8 +121,9 @@ impl Limit {
 }
 
 /// What a topic does at its [`Limit::MaxBytes`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub enum WhenFull {
     /// It refuses sends.
     #[default]
@@ -132,17 +133,18 @@ pub enum WhenFull {
 }
 
 /// The limits of one subject.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct Quota {
     pub(crate) limits: BTreeMap<Limit, i64>,
     pub(crate) when_full: WhenFull,
 }
 
 /// Changes the limits that it names. `None` removes one.
-#[derive(Debug, Default, Deserialize, TS)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
-#[ts(optional_fields = nullable)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields = nullable))]
 pub struct QuotaChange {
     limits: BTreeMap<Limit, Option<i64>>,
     when_full: Option<WhenFull>,

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::debts::{Debtor, Debts};
 
@@ -75,8 +74,9 @@ impl State {
 }
 
 /// What a meter shows.
-#[derive(Debug, Clone, Copy, Serialize, TS)]
+#[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub(crate) struct Reading {
     pub(crate) used: u64,
     /// Requests since the start.

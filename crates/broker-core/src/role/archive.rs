@@ -3,7 +3,6 @@
 use rocketmq_codec::Refusal;
 use rocketmq_store::{ObjectName, StoreError};
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::derived::{DerivedState, Occasion};
@@ -53,8 +52,9 @@ impl DerivedState for Archive {
 }
 
 /// What a slave asks for.
-#[derive(Debug, Serialize, Deserialize, TS)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub enum ArchiveRequest {
     /// An [`ArchivePage`] of the log files that start from the first position on, and before the second.
     List(i64, i64),
@@ -65,8 +65,9 @@ pub enum ArchiveRequest {
 }
 
 /// The objects of some whole log files.
-#[derive(Debug, Serialize, Deserialize, TS)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct ArchivePage {
     /// Oldest first; empty after the last page.
     pub objects: Vec<ObjectName>,

@@ -11,16 +11,16 @@ use rocketmq_broker_core::quota::{Quota, Subject};
 use rocketmq_codec::{Command, Refusal, excerpt, response_code};
 use rocketmq_remoting::reply::{Handled, Written, field, json_body, succeed_with_json};
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::change_report::respond_with_report;
 use super::context::{Call, Front};
 use super::keeper_relay::pass_on;
 
 /// The quotas that are set, and their use on this broker.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct Quotas {
-    #[ts(as = "BTreeMap<String, Quota>")]
+    #[cfg_attr(feature = "typescript", ts(as = "BTreeMap<String, Quota>"))]
     quotas: BTreeMap<Subject, Quota>,
     usage: Vec<Usage>,
 }

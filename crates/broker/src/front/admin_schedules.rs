@@ -4,13 +4,13 @@ use rocketmq_broker_core::{metrics, ops};
 use rocketmq_codec::Refusal;
 use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_json};
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::context::Call;
 use super::deferred::respond_when_written;
 
 /// The response to both queries.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct Schedules {
     schedules: Vec<metrics::schedules::ScheduleView>,
 }

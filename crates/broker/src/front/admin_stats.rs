@@ -12,7 +12,6 @@ use rocketmq_codec::excerpt;
 use rocketmq_codec::level::Level;
 use rocketmq_remoting::reply::{Handled, field, succeed_empty, succeed_with_json};
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::context::Call;
 
@@ -70,11 +69,11 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
 }
 
 /// The entries of the runtime info that are about the broker's node.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct NodeFacts {
-    #[ts(type = "number")]
+    #[cfg_attr(feature = "typescript", ts(type = "number"))]
     protocol_level: Level,
     /// The replica group whose users, quotas and settings the node has.
     state_keeper: String,

@@ -9,7 +9,6 @@ use rocketmq_codec::body::{AclInfo, UserInfo};
 use rocketmq_codec::{Cause, Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::change_report::respond_with_report;
 use super::context::Call;
@@ -54,7 +53,8 @@ pub(super) fn check_password(Call { front, request, out, user: caller, .. }: Cal
 }
 
 /// Whether a user has the password that the request has named.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct PasswordCheck {
     matches: bool,
 }

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
-use ts_rs::TS;
 
 use super::format::{Cluster, Greeting, Membership, Store};
 use super::joining::{Greetings, Reform, may_join};
@@ -16,8 +15,9 @@ pub(super) const MIN_PEERS: usize = 3;
 pub(super) const MAX_PEERS: usize = 15;
 
 /// The body of `CONTROLLER_CHANGE_PEERS`. Addresses are those of name servers.
-#[derive(Debug, Clone, Deserialize, TS)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub enum PeerChange {
     /// A new peer.
     Add(String),

@@ -10,7 +10,6 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
 use serde::Serialize;
 use tokio::time::sleep;
-use ts_rs::TS;
 
 use super::changing::{MAX_PEERS, MIN_PEERS, Objection, PeerChange, Planner};
 use super::convert::{Command, Convert, Types};
@@ -30,8 +29,9 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The body of the response to `CONTROLLER_CHANGE_PEERS`.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct ChangeStatus {
     /// `None` once the change is committed. Otherwise it has to be requested again.
     waiting_for: Option<String>,

@@ -8,7 +8,6 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use ts_rs::TS;
 
 use super::Consensus;
 use super::format::Store;
@@ -20,17 +19,18 @@ use crate::state::Group;
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The body of `CONTROLLER_RECOVER`.
-#[derive(Deserialize, TS)]
+#[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct RecoveryRequest {
     /// The cluster that the operator has agreed to give up. Without it, nothing is changed.
     cluster_id: Option<String>,
 }
 
 /// The body of the response. It describes the state before the recovery, which may be outdated.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct RecoveryStatus {
     cluster_id: String,
     /// The other peers, which must run with empty directories.
@@ -43,9 +43,9 @@ pub struct RecoveryStatus {
     waiting_for: Option<String>,
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "SurvivingGroup")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "SurvivingGroup"))]
 struct GroupStatus {
     broker_name: String,
     master_epoch: i32,
@@ -55,15 +55,17 @@ struct GroupStatus {
     replicas: Vec<ReplicaStatus>,
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct OtherGroup {
     broker_name: String,
     master_epoch: i32,
     replicas: Vec<ReplicaStatus>,
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct ReplicaStatus {
     id: i64,
     address: String,

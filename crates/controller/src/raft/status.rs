@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use openraft::ServerState;
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::Consensus;
 use super::format::{NodeId, Store};
@@ -12,9 +11,9 @@ use super::start::RECOVERY;
 use crate::state::Group;
 
 /// The body of the response to `CONTROLLER_GET_STATUS`.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "ControllerReport")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "ControllerReport"))]
 pub struct Status {
     cluster_id: Option<String>,
     /// Its position in `peers`, if it is among them.
@@ -48,8 +47,9 @@ impl Status {
     }
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 enum RaftState {
     Leader,
     Follower,

@@ -9,7 +9,6 @@
 use rocketmq_codec::{i32_at, i64_at};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 pub(super) const ENTRY_BYTES: usize = 36;
 pub(super) const PAIR_BYTES: usize = 8;
@@ -18,21 +17,21 @@ const MARK: &str = " rocketmq-native archive 1\n";
 pub(super) const TRAILER_BYTES: usize = 17 + MARK.len();
 
 /// What an object holds, and where.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "ObjectDescription")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "ObjectDescription"))]
 pub struct Description {
     pub(crate) topic: String,
     /// Start of the log file that its records come from.
     pub(crate) log_file: i64,
     /// By queue, then by offset.
-    #[ts(skip)]
+    #[cfg_attr(feature = "typescript", ts(skip))]
     pub(crate) runs: Vec<Run>,
     /// From the hash of a key to the number of a record.
-    #[ts(skip)]
+    #[cfg_attr(feature = "typescript", ts(skip))]
     pub(crate) keys: Vec<Table>,
     /// From a record's position in the log file to its number.
-    #[ts(skip)]
+    #[cfg_attr(feature = "typescript", ts(skip))]
     pub(crate) places: Vec<Table>,
     /// Length and CRC-32 of everything before the description.
     pub(crate) bytes: u64,

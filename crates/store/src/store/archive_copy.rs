@@ -4,15 +4,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use super::MessageStore;
 use crate::StoreError;
 use crate::archive::{Description, Draft, Object};
 
 /// Names an object of one replica's archive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct ObjectName {
     /// Whose records it has.
     pub topic: String,

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use super::journal::{Journal, Key};
 use crate::error::BrokerError;
@@ -18,8 +17,9 @@ use crate::persist::{Table, Written};
 pub use timing::Timing;
 
 /// What is sent when several times are due at once.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub enum CatchUp {
     /// One message, for the latest.
     #[default]
@@ -29,8 +29,8 @@ pub enum CatchUp {
 }
 
 /// What a schedule sends.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, TS)]
-#[ts(rename = "ScheduledMessage")]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "ScheduledMessage"))]
 pub struct Template {
     /// In Base64.
     pub(crate) body: String,
@@ -48,9 +48,9 @@ impl Template {
 }
 
 /// What a client sets.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "ScheduleDefinition", optional_fields = nullable)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "ScheduleDefinition", optional_fields = nullable))]
 pub struct Definition {
     pub(crate) timing: Timing,
     #[serde(default)]

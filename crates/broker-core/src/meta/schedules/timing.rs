@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
 use rocketmq_codec::excerpt;
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 const MIN_INTERVAL_MS: i64 = 1_000;
 const MAX_INTERVAL_MS: i64 = 3_650 * 86_400_000;
@@ -24,9 +23,9 @@ const FIELDS: [(&str, u64); 6] =
     [("seconds", 60), ("minutes", 60), ("hours", 24), ("days", 31), ("months", 12), ("weekdays", 7)];
 
 /// A cron expression with its time zone, or an interval.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, TS)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct Timing {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cron: Option<String>,

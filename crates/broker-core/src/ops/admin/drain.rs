@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::event::BrokerEvent;
 
 /// What the caller needs to see a drain through.
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct DrainedNode {
     /// Empty unless in controller mode.
     controllers: Vec<String>,
@@ -22,8 +22,9 @@ pub struct DrainedNode {
 }
 
 /// A broker of a drained node.
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct DrainedReplica {
     /// Of its replica group.
     pub broker_name: String,

@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
 use rocketmq_store::{Keep, MessageStore, StoreError, TopicUsage, copies_of};
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::purged_ids::{Holders, received};
 use super::refusal::invalid;
@@ -21,9 +20,9 @@ use crate::ops::quotas::sizes;
 use crate::persist::Written;
 
 /// Some messages of a topic on this broker.
-#[derive(Debug, Default, Serialize, TS)]
+#[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(rename = "StoredMessages")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "StoredMessages"))]
 pub struct Messages {
     messages: i64,
     bytes: u64,
@@ -38,8 +37,9 @@ impl From<TopicUsage> for Messages {
 }
 
 /// The rule that gives a topic its retention.
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 enum RetentionSource {
     Topic,
     DeadLetters,
@@ -48,9 +48,9 @@ enum RetentionSource {
 }
 
 /// A topic's retention and contents on this broker.
-#[derive(Debug, Serialize, TS)]
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[ts(optional_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(optional_fields))]
 pub struct TopicStorage {
     retention_ms: u64,
     retention_source: RetentionSource,

@@ -7,7 +7,6 @@ use rocketmq_codec::message::properties::{self, java_string_hash, name};
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_store::QueueEntry;
 use serde::Serialize;
-use ts_rs::TS;
 
 use crate::context::Core;
 use crate::error::Attempt;
@@ -25,8 +24,9 @@ use crate::services::timer::Timers;
 const MAX_EXAMINED: usize = 500_000;
 
 /// How many delayed messages and retries a topic has.
-#[derive(Debug, Default, Serialize, TS)]
+#[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct WaitingCopies {
     delayed: usize,
     retries: usize,

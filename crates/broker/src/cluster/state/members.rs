@@ -9,7 +9,6 @@ use rocketmq_broker_core::ops::admin::cluster;
 use rocketmq_codec::body::ReplicasInfo;
 use rocketmq_remoting::Client;
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::ClusterState;
 use crate::cluster::survey::{KnownGroups, all_groups_at};
@@ -18,15 +17,17 @@ use crate::cluster::survey::{KnownGroups, all_groups_at};
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A replica as the controller knows it, which unlike a name server also knows those that are down.
-#[derive(Debug, Clone, Serialize, TS)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub(super) struct Member {
     pub(super) broker_name: String,
     pub(super) address: String,
     pub(super) is_alive: bool,
 }
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 struct Difference {
     /// Such as `User:shop` or `Quota:Topic:Orders`.
     entry: String,
@@ -34,7 +35,8 @@ struct Difference {
 }
 
 /// The replica groups and replicas of a cluster, as its keeper knows them.
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct Members {
     /// The names of all replica groups that follow, and the keeper's.
     pub(super) groups: Vec<String>,

@@ -13,7 +13,6 @@ use rocketmq_codec::operation::Operation;
 use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
 use serde::Serialize;
-use ts_rs::TS;
 
 use super::ClusterState;
 use super::members::Member;
@@ -28,8 +27,9 @@ const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// With less, a healthy replica would be blamed for the time that the confirmation has taken.
 const MIN_TIME: Duration = Duration::from_millis(400);
 
-#[derive(Serialize, TS)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase", tag = "standing")]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 enum Standing {
     Current,
     /// Apache's broker, which copies nothing.
@@ -42,8 +42,8 @@ enum Standing {
     Unreached,
 }
 
-#[derive(Serialize, TS)]
-#[ts(rename = "ReplicaStanding")]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "ReplicaStanding"))]
 struct Line {
     #[serde(flatten)]
     replica: Member,
@@ -52,8 +52,8 @@ struct Line {
 }
 
 /// How each replica stands with a change.
-#[derive(Serialize, TS)]
-#[ts(rename = "ChangeReport")]
+#[derive(Serialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS), ts(rename = "ChangeReport"))]
 pub struct Report {
     /// The names of the replica groups that follow the keeper, and its own.
     groups: Vec<String>,

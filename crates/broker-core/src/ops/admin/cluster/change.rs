@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use serde::{Deserialize, Serialize};
-use ts_rs::TS;
 
 use super::{replace_record, when_saved};
 use crate::context::Core;
@@ -23,8 +22,9 @@ const MAX_SETS: usize = 1_000;
 const MAX_SETTINGS: usize = 10_000;
 
 /// The body of request 21055.
-#[derive(Debug, Serialize, Deserialize, TS)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub enum ClusterChange {
     /// Changes settings, all or none.
     Settings {
