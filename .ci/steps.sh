@@ -7,8 +7,6 @@ trap 'rm -rf "$results"' EXIT
 # A step that handles Ctrl+C itself would only count as failed.
 trap 'exit 130' INT
 
-# The incremental cache costs time, and pays only at a second build.
-export CARGO_INCREMENTAL=0
 unset ROCKETMQ_TEST_ADDON
 
 # need WHAT COMMAND...: ends the run unless the command works.

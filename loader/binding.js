@@ -12,8 +12,8 @@ const BUNDLED =
   "webpack: externals: { 'rocketmq-native': 'commonjs rocketmq-native' }; " +
   "Next.js: serverExternalPackages: ['rocketmq-native']"
 
-const QUICK =
-  "rocketmq-native runs with the demo's addon, which is slower. `npm run build` makes the fully optimized one."
+const DEVELOPMENT =
+  'rocketmq-native runs on the development build, which is slower. `npm run build` makes the fully optimized one.'
 
 /** Bundlers replace `module` with an object of their own, which has no file name. */
 const isBundled = typeof module.filename !== 'string'
@@ -38,12 +38,17 @@ function explanation(reasons) {
   return `the package ${addon} is not installed (${why}). Run: npm install ${addon}@${optionalDependencies[addon]}`
 }
 
-/** The addon that `npm run demo` has left in a clone, so that the clone can be tried further. No package contains it. */
-function quickAddon() {
-  const path = require('node:path').join(module.filename, '../../build/quick-addon.node')
-  if (!require('node:fs').existsSync(path)) return undefined
-  process.emitWarning(QUICK)
-  return module.require(path)
+/** The addon that the demo or the tests have left in a clone, so that it can be tried further. No package has it. */
+function developmentAddon() {
+  const { existsSync, readdirSync } = require('node:fs')
+  const { join } = require('node:path')
+  const directory = join(module.filename, '../../build/addon')
+  if (!existsSync(directory)) return undefined
+  const isForThisMachine = name => name.includes(`.${process.platform}-${process.arch}`) && name.endsWith('.node')
+  const name = readdirSync(directory).find(isForThisMachine)
+  if (name === undefined) return undefined
+  process.emitWarning(DEVELOPMENT)
+  return module.require(join(directory, name))
 }
 
 function load() {
@@ -54,7 +59,7 @@ function load() {
   } catch (cause) {
     const reasons = reasonsOf(cause)
     const isOnlyMissing = !isBundled && reasons.length > 0 && reasons.every(isMissing)
-    const addon = isOnlyMissing ? quickAddon() : undefined
+    const addon = isOnlyMissing ? developmentAddon() : undefined
     if (addon === undefined) throw new Error(explanation(reasons), { cause })
     return addon
   }

@@ -1,23 +1,20 @@
 /** Builds what the chosen tests need, and runs them. It goes on after a failure, so that one run shows all of them. */
-import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { dirname, resolve } from 'node:path'
-import { beforeBuild, checkPackages } from './build-tools.mjs'
-import { LIST_ARTIFACTS, placeAddon } from './local-addon.mjs'
+import { dirname } from 'node:path'
+import { checkPackages } from './build-tools.mjs'
+import { BUILD_ADDON, LIST_ARTIFACTS, beforeAddon, placeAddon } from './local-addon.mjs'
 import { report } from './test/report.mjs'
 import { BUILD_RUST_TESTS, programsIn, testsIn } from './test/rust.mjs'
 import { runFiles } from './test/schedule.mjs'
 import { Steps } from './test/steps.mjs'
-import { select } from './test/suites.mjs'
+import { SUITE_NAMES, select } from './test/suites.mjs'
 
-// These need `npm install`, and a static import would fail before that is checked.
+// This needs `npm install`, and a static import would fail before that is checked.
 checkPackages()
 const { InvalidArgumentError, program } = await import('commander')
-const { addonOf, hostTarget } = await import('./cross/addon.mjs')
 
 /** A step that hangs fails by name instead of holding everything up. */
 const TIMEOUT_MS = 45 * 60_000
-const ADDON_DIRECTORY = resolve('build/addon')
 /** For tests that reach no other machine. With further authorities, each of their many processes would first parse all that Node.js has. */
 const OFFLINE = { NODE_EXTRA_CA_CERTS: undefined }
 
@@ -28,7 +25,7 @@ function count(text) {
 
 program
   .name('npm test --')
-  .argument('[tests...]', 'quick, slow, rust, interop-core, or folders and files of __test__', ['quick'])
+  .argument('[tests...]', `${SUITE_NAMES}, or folders and files of __test__`, ['quick'])
   .option('--name <text>', 'only the tests whose names match')
   .option('--late', 'delay routes and background threads in the Node.js tests, to expose races')
   // Most files wait more than they compute.
@@ -46,7 +43,7 @@ try {
 const steps = new Steps({ isVerbose: options.verbose })
 const script = name => ['npm', 'run', '--silent', name]
 const needsApache = file => /^(interop|long)\//.test(file)
-const testAddon = () => resolve(ADDON_DIRECTORY, addonOf(hostTarget()))
+const needsRustPrograms = file => /^(simulation|interop|long)\//.test(file)
 
 async function testRust() {
   const build = await steps.run('build the Rust tests', BUILD_RUST_TESTS, { nice: 10, hasDataOnStdout: true })
@@ -60,12 +57,17 @@ async function testRust() {
   })
 }
 
-async function buildAddon() {
-  const build = [...script('build:debug'), '--', LIST_ARTIFACTS]
-  const { passed, data } = await steps.run('build the addon', build, { hasDataOnStdout: true })
+async function buildAddon(files) {
+  const [name, build] = files.some(needsRustPrograms)
+    ? ["build the addon and the tests' programs", [...script('build:debug'), '--', LIST_ARTIFACTS]]
+    : ['build the addon', BUILD_ADDON]
+  const { passed, data } = await steps.run(name, build, { hasDataOnStdout: true })
+  if (!passed) return false
+  const { addon, library } = await placeAddon(data)
+  process.env.ROCKETMQ_TEST_ADDON = addon
   // The programs that tests start are beside the library.
-  if (passed) process.env.ROCKETMQ_TEST_PROGRAMS = dirname(placeAddon(data, testAddon()))
-  return passed
+  process.env.ROCKETMQ_TEST_PROGRAMS = dirname(library)
+  return true
 }
 
 async function buildTypeScript() {
@@ -98,7 +100,7 @@ async function shareApache(env) {
 }
 
 async function testNode(files) {
-  const env = { ROCKETMQ_TEST_ADDON: testAddon(), ...(options.late && { ROCKETMQ_TEST_LATE: '1' }) }
+  const env = options.late ? { ROCKETMQ_TEST_LATE: '1' } : {}
   const servers = files.filter(needsApache).length > 1 ? await shareApache(env) : []
   const node = [process.execPath, '--test-reporter=spec']
   if (options.name !== undefined) node.push(`--test-name-pattern=${options.name}`)
@@ -122,13 +124,14 @@ async function testNode(files) {
 async function prepareFiles(files) {
   if (files.length === 0) return []
   const compiled = buildTypeScript().then(passed => (passed ? fetchApache(files) : []))
-  const [hasAddon, runnable] = await Promise.all([buildAddon(), compiled])
+  const [hasAddon, runnable] = await Promise.all([buildAddon(files), compiled])
   return hasAddon ? runnable : []
 }
 
-beforeBuild({ what: 'the tests', minutes: '3 to 7', isRebuild: existsSync(ADDON_DIRECTORY) })
+beforeAddon()
 if (selection.duration !== undefined) console.log(`The tests themselves take ${selection.duration} on two cores.`)
 // The addon comes first, so that the Node.js tests run while the Rust tests compile.
 const files = await prepareFiles(selection.files)
 await Promise.all([files.length > 0 && testNode(files), selection.hasRust && testRust()])
 process.exitCode = report(steps.results) ? 0 : 1
+if (selection.leftOut !== undefined) console.log(`\n${selection.leftOut}`)

@@ -5,7 +5,7 @@ import type { Mode } from './world.js'
 
 const SHRINK_MS = 90_000
 
-/** `npm test` runs the first seed of each mode, and `npm run test:slow` the others. Together they cover every step. */
+/** `test:all` runs the first seed of each mode, and `test:slow` the others. Together they cover every step. */
 export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly number[] }> = {
   // The larger ones cover every step, every consumer and every fault of a link.
   single: { first: [1588], others: [1, 2, 3, 4, 49, 1785, 2222] },

@@ -1,9 +1,18 @@
 /**
  * Which tests a name on the command line stands for. A file is named as in `integration/store/kill-9`.
  *
- * `quick` is `npm test`, and `slow` is `npm run test:slow`. Only the slow tests are listed, so every test is in exactly one of the two.
+ * `quick` is `npm test`, and `slow` is `npm run test:slow`. Both are listed, and `rest` is every other unit,
+ * integration, simulation and Rust test. So each of those is in exactly one of the three.
  */
-import { readdirSync } from 'node:fs'
+import { readFileSync, readdirSync } from 'node:fs'
+
+export const SUITE_NAMES = 'quick, rest, slow, rust, interop-core'
+
+const QUICK_LIST = 'scripts/test/quick.txt'
+const QUICK_FILES = readFileSync(QUICK_LIST, 'utf8')
+  .split('\n')
+  .map(line => line.replace(/#.*/, '').trim())
+  .filter(line => line !== '')
 
 const integration = (folder, names) => names.map(name => `integration/${folder}/${name}`)
 
@@ -69,21 +78,43 @@ function filesIn(given) {
   const files = allFiles.filter(file => `${file}/`.startsWith(`${name}/`))
   if (files.length > 0) return files
   throw new Error(
-    `no tests match "${given}": name quick, slow, rust, interop-core, or a folder or file of __test__, such as integration/store/kill-9`
+    `no tests match "${given}": name ${SUITE_NAMES}, or a folder or file of __test__, such as integration/store/kill-9`
   )
 }
 
 const isSlowRust = (program, test) => SLOW_RUST[program]?.some(start => test.startsWith(start)) ?? false
 
+/** @throws if a line names no file. A folder is refused too, because the suite would grow with it. */
+function quickFiles() {
+  const unknown = QUICK_FILES.find(file => !allFiles.includes(file))
+  if (unknown === undefined) return QUICK_FILES
+  throw new Error(`${QUICK_LIST} lists ${unknown}, but __test__/${unknown}.test.ts does not exist: correct that line`)
+}
+
+function restFiles() {
+  const listed = new Set([...QUICK_FILES, ...SLOW_FILES])
+  return ['integration', 'simulation', 'unit'].flatMap(filesIn).filter(file => !listed.has(file))
+}
+
+function leftOutOfQuick() {
+  return [
+    'This was the quick suite. It has left out what these commands run:',
+    `  npm run test:all      ${restFiles().length} more files, the Rust tests and the simulations`,
+    `  npm run test:slow     ${SLOW_FILES.length} files and the Rust tests with many faults or nodes`,
+    "  npm run test:interop  the tests with Apache's servers, clients and tools",
+    '  npm run test:long     upgrades, backups on S3 and the release packages'
+  ].join('\n')
+}
+
 /** The files and Rust tests of one name. */
 function suiteOf(name) {
   switch (name) {
-    case 'quick': {
-      const files = ['integration', 'simulation', 'unit'].flatMap(filesIn).filter(file => !SLOW_FILES.includes(file))
-      return { files, hasRustTest: (program, test) => !isSlowRust(program, test), duration: '5 to 8 minutes' }
-    }
+    case 'quick':
+      return { files: quickFiles(), minutes: [2, 4], leftOut: leftOutOfQuick() }
+    case 'rest':
+      return { files: restFiles(), hasRustTest: (program, test) => !isSlowRust(program, test), minutes: [6, 14] }
     case 'slow':
-      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, duration: '10 to 25 minutes' }
+      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, minutes: [10, 25] }
     case 'rust':
       return { files: [], hasRustTest: () => true }
     case 'interop-core':
@@ -91,6 +122,13 @@ function suiteOf(name) {
     default:
       return { files: filesIn(name) }
   }
+}
+
+/** How long these suites take on two cores, if that is known of each. */
+function durationOf(suites) {
+  if (suites.some(({ minutes }) => minutes === undefined)) return undefined
+  const [least, most] = [0, 1].map(end => suites.reduce((sum, { minutes }) => sum + minutes[end], 0))
+  return `${least} to ${most} minutes`
 }
 
 /** The tests of these names. The files are in the order in which to start them. */
@@ -102,6 +140,7 @@ export function select(names) {
     files: [...new Set([...LONGEST_FILES.filter(file => files.has(file)), ...files])],
     hasRust: withRust.length > 0,
     hasRustTest: (program, test) => withRust.some(suite => suite.hasRustTest(program, test)),
-    duration: suites.length === 1 ? suites[0].duration : undefined
+    duration: durationOf(suites),
+    leftOut: suites.length === 1 ? suites[0].leftOut : undefined
   }
 }

@@ -1,4 +1,4 @@
-//! `npm test` runs the scenarios and the first seeds, and `npm run test:slow` the module `slow`.
+//! `npm run test:all` runs the scenarios and the first seeds, and `npm run test:slow` the module `slow`.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
