@@ -14,6 +14,7 @@ import type { BrokerProperties } from '../support/servers/server-process.js'
 import { until } from '../support/until.js'
 import { PATIENT, QUICK_BROKER } from './deployments/messaging.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { listenersOf } from './helpers/listeners.js'
 
 const EMPTY = 'lag 0, retries and delayed 0, timers 0'
 const SENDING = { ...PATIENT, sendMsgTimeout: 20_000 }
@@ -37,6 +38,17 @@ const STORES: Record<string, Store> = {
     })
   },
   RocksDB: { evidence: 'consumequeue/CURRENT', settings: async () => ({ storeType: 'defaultRocksDB' }) }
+}
+
+/** DLedger opens a port of its own, which ignores the broker's `bindAddress`. Only Linux is checked. */
+function assertOnlyOnLoopback(broker: ApacheBroker, { dLegerPeers }: BrokerProperties): void {
+  if (process.platform !== 'linux') return
+  const listeners = listenersOf(broker.process.pid)
+  const exposed = listeners.filter(({ isLoopback }) => !isLoopback)
+  assert.deepEqual(exposed, [])
+  const expected = String(dLegerPeers ?? broker.address)
+  const isListening = listeners.some(({ port }) => expected.endsWith(`:${port}`))
+  assert.ok(isListening, `nothing listens on ${expected}`)
 }
 
 /** What the manual's program prints for a group. */
@@ -76,16 +88,18 @@ function transactionProducer(namesrvAddr: string, checked: 'UNKNOW' | 'COMMIT_ME
 describe('a move without the files', () => {
   for (const [store, { evidence, settings }] of Object.entries(STORES)) {
     it(`from ${store} loses no message, and the manual's program tells when it is over`, async () => {
+      const storeSettings = await settings()
       await using nameServer = await ApacheNameServer.start()
       await using broker = await ApacheBroker.start({
         nameServerPort: nameServer.port,
         properties: {
           ...QUICK_BROKER,
           messageDelayLevel: Array(18).fill(`${WAIT_SECONDS}s`).join(' '),
-          ...(await settings())
+          ...storeSettings
         }
       })
       assert.ok(existsSync(join(broker.storeDirectory, evidence)))
+      assertOnlyOnLoopback(broker, storeSettings)
       const old = { nameServerAddress: nameServer.address }
       await using admin = new Admin({ ...PATIENT, namesrvAddr: nameServer.address })
       await admin.start()

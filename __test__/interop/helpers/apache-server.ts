@@ -145,7 +145,8 @@ export class ApacheBroker implements ServerProcess {
       ...(options.benchmark === true ? {} : LOW_IDLE_CPU),
       ...options.properties
     })
-    const main = 'org.apache.rocketmq.broker.BrokerStartup'
+    const hasDLedger = String(options.properties?.['enableDLegerCommitLog']) === 'true'
+    const main = hasDLedger ? 'DLedgerBroker' : 'org.apache.rocketmq.broker.BrokerStartup'
     const server = await startJava(home.path, options.heap ?? SMALL_HEAP, main, config)
     return new ApacheBroker(port, server, storeDirectory, home)
   }
