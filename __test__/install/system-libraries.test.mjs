@@ -21,3 +21,19 @@ it('no release addon needs a glibc newer than 2.17', () => {
 it('no release addon needs the Visual C++ runtime', () => {
   for (const [addon, bytes] of addons) assert.ok(!/vcruntime\d+\.dll/i.test(bytes), addon)
 })
+
+const MACH_O = { headerSize: 32, symbolTableCommand: 2, commandSizeField: 4, stringPoolField: 16 }
+
+function stringPoolOffset(library) {
+  let command = MACH_O.headerSize
+  while (library.readUInt32LE(command) !== MACH_O.symbolTableCommand)
+    command += library.readUInt32LE(command + MACH_O.commandSizeField)
+  return library.readUInt32LE(command + MACH_O.stringPoolField)
+}
+
+it('no release addon has a misaligned string pool, which macOS 27 refuses to load', () => {
+  for (const [addon, bytes] of addons.filter(([file]) => file.includes('darwin'))) {
+    const offset = stringPoolOffset(Buffer.from(bytes, 'latin1'))
+    assert.equal(offset % 8, 0, `${addon} is misaligned: do not strip it with a Rust before 1.98`)
+  }
+})

@@ -20,6 +20,13 @@ export const flawOf = target => (existsSync(flawFile(target)) ? readFileSync(fla
 /** Zig turns off 512-bit vectors for all functions, also for those of libdeflate that are only called if the CPU has them. */
 const NO_AVX512 = ['VPCLMULQDQ', 'AVX512VNNI'].map(name => `-DLIBDEFLATE_ASSEMBLER_DOES_NOT_SUPPORT_${name}`).join(' ')
 
+const MACOS_ENVIRONMENT = {
+  // Up to Rust 1.97, stripping can misalign a library, which macOS 27 refuses to load (rust-lang/rust#157750).
+  CARGO_PROFILE_RELEASE_STRIP: 'none',
+  // Otherwise the C libraries are compiled for the macOS of the build machine's SDK.
+  MACOSX_DEPLOYMENT_TARGET: '11.0'
+}
+
 /** How Linux builds for `target`. Zig links, so that the addons for glibc run with 2.17. */
 function crossBuild(target) {
   const { bin, zig } = zigTools()
@@ -55,9 +62,11 @@ export function buildAddon(target) {
   const ownBuild = { directory: 'target', args: ['build', '--target', target] }
   const { directory, args, env, flaw } = process.platform === 'linux' ? crossBuild(target) : ownBuild
   const options = ['--release', '--locked', '--package', 'rocketmq-node', '--target-dir', directory]
-  run('cargo', [...args, ...options], { env: { ...process.env, ...env } })
+  const { platform } = parseTriple(target)
+  const platformEnvironment = platform === 'darwin' ? MACOS_ENVIRONMENT : {}
+  run('cargo', [...args, ...options], { env: { ...process.env, ...platformEnvironment, ...env } })
   mkdirSync(ADDONS, { recursive: true })
   if (flaw === undefined) rmSync(flawFile(target), { force: true })
   else writeFileSync(flawFile(target), flaw)
-  copyFileSync(join(directory, target, 'release', LIBRARY[parseTriple(target).platform]), join(ADDONS, addonOf(target)))
+  copyFileSync(join(directory, target, 'release', LIBRARY[platform]), join(ADDONS, addonOf(target)))
 }
