@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { NapiCli, parseTriple } from '@napi-rs/cli'
 import { ADDONS, addonOf, buildAddon, flawOf, hostTarget } from './cross/addon.mjs'
+import { addonPackage } from './package-names.mjs'
 import { billOfMaterials, linkedCrates, notices } from './third-party.mjs'
 
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
@@ -72,7 +73,7 @@ for (const { target, name } of built) {
 // Only the packed manifest lists the platform packages: a lock file cannot hold unpublished versions.
 const files = manifest.files.filter(name => name !== '*.node')
 const optionalDependencies = Object.fromEntries(
-  platforms.map(({ name }) => [`${napi.packageName}-${name}`, manifest.version])
+  platforms.map(({ name }) => [addonPackage(manifest, name), manifest.version])
 )
 rmSync('npm/main', { recursive: true, force: true })
 mkdirSync('npm/main')

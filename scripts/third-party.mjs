@@ -62,6 +62,6 @@ export function billOfMaterials(name, version, crates) {
     const licenses = [{ expression: crate.license }]
     return { type: 'library', 'bom-ref': purl, name: crate.name, version: crate.version, licenses, purl }
   })
-  const component = { type: 'library', name, version, purl: `pkg:npm/${name}@${version}` }
+  const component = { type: 'library', name, version, purl: `pkg:npm/${name.replace('@', '%40')}@${version}` }
   return { bomFormat: 'CycloneDX', specVersion: '1.6', version: 1, metadata: { component }, components }
 }

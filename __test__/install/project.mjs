@@ -1,11 +1,12 @@
 /** An empty folder in which somebody starts a project, and the example of the README as programs in it. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { addonPackage, platformOf, tarballName } from '../../scripts/package-names.mjs'
 
 const execute = promisify(execFile)
 const windows = process.platform === 'win32'
@@ -15,17 +16,21 @@ export const root = fileURLToPath(new URL('../..', import.meta.url))
 /** Its package.json. */
 export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
-/** The tarball of the main package in packages/. */
-export const mainTarball = join(root, 'packages', `${manifest.name}-${manifest.version}.tgz`)
+/** The platforms that have an addon, such as `linux-x64-gnu`. */
+export const platforms = manifest.napi.targets.map(platformOf)
 
-/** The tarball of a platform, such as `linux-x64-gnu`. */
-export const tarballOf = platform => join(root, 'packages', `${manifest.name}-${platform}-${manifest.version}.tgz`)
+const tarball = name => join(root, 'packages', tarballName(name, manifest.version))
+
+/** The tarball of the main package in packages/. */
+export const mainTarball = tarball(manifest.name)
+
+/** The tarball of a platform. */
+export const tarballOf = platform => tarball(addonPackage(manifest, platform))
 
 /** The dependencies of a project that installs the tarballs. Of the addons, npm takes the one for its platform. */
 export function packedDependencies() {
-  const pattern = new RegExp(`^${manifest.name}-(.+)-${manifest.version}\\.tgz$`)
-  const platforms = readdirSync(join(root, 'packages')).flatMap(file => pattern.exec(file)?.[1] ?? [])
-  const addons = platforms.map(platform => [`${manifest.name}-${platform}`, `file:${tarballOf(platform)}`])
+  const packed = platforms.filter(platform => existsSync(tarballOf(platform)))
+  const addons = packed.map(platform => [addonPackage(manifest, platform), `file:${tarballOf(platform)}`])
   return { dependencies: { [manifest.name]: `file:${mainTarball}` }, optionalDependencies: Object.fromEntries(addons) }
 }
 
@@ -76,6 +81,12 @@ export class Project {
 
   install(env, options = []) {
     return this.run('npm', ['install', '--no-audit', '--no-fund', ...options], env)
+  }
+
+  /** The names of the addons' packages that npm has installed. */
+  installedAddons() {
+    const addons = platforms.map(platform => addonPackage(manifest, platform))
+    return addons.filter(addon => existsSync(join(this.directory, 'node_modules', addon)))
   }
 
   /** Compiles the example and runs it, as ES module and as CommonJS. */

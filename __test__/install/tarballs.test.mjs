@@ -10,7 +10,7 @@ const { name, version } = manifest
 describe('the packed packages', () => {
   const project = new Project(packedDependencies())
   const modules = join(project.directory, 'node_modules')
-  const installed = () => readdirSync(modules).filter(module => module.startsWith(`${name}-`))
+  const installed = () => project.installedAddons()
 
   before(() => project.install({ PATH: pathWithoutRust }))
   after(() => project.remove())

@@ -1,7 +1,8 @@
 /** The tarballs of packages/, installed for another platform with no Rust on the path. */
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, readdirSync, symlinkSync } from 'node:fs'
+import { cpSync, existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { addonPackage } from '../../scripts/package-names.mjs'
 import { Project, manifest, packedDependencies, pathWithoutRust, root, tarballOf } from '../install/project.mjs'
 
 /** What the tests read from the repository. */
@@ -18,8 +19,8 @@ export async function install(platform) {
   const options = ['--omit=dev', `--os=${os}`, `--cpu=${cpu}`, `--libc=${abi === 'musl' ? 'musl' : 'glibc'}`]
   await project.install({ PATH: pathWithoutRust }, options)
   const modules = join(project.directory, 'node_modules')
-  const addons = readdirSync(modules).filter(name => name.startsWith(`${manifest.name}-`))
-  assert.deepEqual(addons, [`${manifest.name}-${platform}`])
+  const addons = project.installedAddons()
+  assert.deepEqual(addons, [addonPackage(manifest, platform)])
 
   const directory = join(modules, manifest.name)
   cpSync(join(root, 'build/__test__'), join(directory, 'build/__test__'), { recursive: true })
