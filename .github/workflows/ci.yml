@@ -30,6 +30,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - uses: ./.github/actions/interop-tools
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run
       - run: npm run lint:workflows
@@ -51,6 +52,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: .ci/full
 
@@ -65,6 +67,7 @@ jobs:
           node-version: 24
           cache: npm
       - uses: ./.github/actions/interop-tools
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: npm ci
       - run: npm run test:interop
@@ -73,7 +76,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [macos-latest, windows-latest]
+        # Not macos-latest: macOS 27 can refuse the libraries that a Rust before 1.98 has stripped.
+        system: [macos-26, windows-latest]
         node: [22, 24, 26]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
@@ -83,6 +87,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: npm ci
       - run: npm run test:ts
@@ -94,6 +99,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
+      - uses: ./.github/actions/rust
       - run: jq -r '.napi.targets[]' package.json | xargs rustup target add
       - uses: Swatinem/rust-cache@v2
       - run: npm run lint:targets
@@ -115,6 +121,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: ./.github/actions/rust
       # long/upgrade and long/operator-year skip without PREVIOUS_RELEASE.
       - name: Build the previous release
         env:

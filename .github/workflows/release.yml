@@ -20,8 +20,8 @@ jobs:
           - { target: aarch64-unknown-linux-gnu, system: ubuntu-latest }
           - { target: x86_64-unknown-linux-musl, system: ubuntu-latest }
           - { target: aarch64-unknown-linux-musl, system: ubuntu-latest }
-          - { target: x86_64-apple-darwin, system: macos-latest }
-          - { target: aarch64-apple-darwin, system: macos-latest }
+          - { target: x86_64-apple-darwin, system: macos-26 }
+          - { target: aarch64-apple-darwin, system: macos-26 }
           - { target: x86_64-pc-windows-msvc, system: windows-latest }
     runs-on: ${{ matrix.system }}
     timeout-minutes: 45
@@ -31,6 +31,7 @@ jobs:
         with:
           node-version: 24
           package-manager-cache: false
+      - uses: ./.github/actions/rust
       - run: npm ci
       - run: rustup target add ${{ matrix.target }}
       - run: node scripts/release-addon.mjs ${{ matrix.target }}
@@ -50,6 +51,7 @@ jobs:
         with:
           node-version: 24
           package-manager-cache: false
+      - uses: ./.github/actions/rust
       - run: npm ci
       - uses: actions/download-artifact@v7
         with:
@@ -96,10 +98,11 @@ jobs:
         run: docker run --rm -v "$PWD:/work" -w /work ${{ matrix.container }} node --test __test__/install/tarballs.test.mjs
 
   publish:
-    if: github.ref_type == 'tag'
+    # A run that is started by hand can be on a tag too.
+    if: github.event_name == 'push' && github.ref_type == 'tag'
     needs: try
     runs-on: ubuntu-latest
-    timeout-minutes: 15
+    timeout-minutes: 330 # publish.mjs waits up to 150 minutes for the addons, and as long for the main package
     environment: npm
     permissions:
       contents: write # the release on GitHub
@@ -115,6 +118,10 @@ jobs:
           name: packages
           path: packages
       - run: node scripts/publish.mjs
-      - run: gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --generate-notes --prerelease=${{ contains(github.ref_name, '-') }}
+      - name: Create the release on GitHub
+        # It exists already if the tag came from GitHub's form for releases, or if this job is run again.
+        run: |
+          if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then exit 0; fi
+          gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --generate-notes --prerelease=${{ contains(github.ref_name, '-') }}
         env:
           GH_TOKEN: ${{ github.token }}
