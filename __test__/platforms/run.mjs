@@ -23,6 +23,7 @@ const NEED_TOOLS = new Set([
   'console-page',
   'documented-programs',
   'examples',
+  'first-run',
   'job-queue-example',
   'option-types',
   'other-realm',
