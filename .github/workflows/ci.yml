@@ -76,8 +76,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Not macos-latest: macOS 27 can refuse the libraries that a Rust before 1.98 has stripped.
-        system: [macos-26, windows-latest]
+        system: [macos-latest, windows-latest]
         node: [22, 24, 26]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60

@@ -20,12 +20,8 @@ export const flawOf = target => (existsSync(flawFile(target)) ? readFileSync(fla
 /** Zig turns off 512-bit vectors for all functions, also for those of libdeflate that are only called if the CPU has them. */
 const NO_AVX512 = ['VPCLMULQDQ', 'AVX512VNNI'].map(name => `-DLIBDEFLATE_ASSEMBLER_DOES_NOT_SUPPORT_${name}`).join(' ')
 
-const MACOS_ENVIRONMENT = {
-  // Up to Rust 1.97, stripping can misalign a library, which macOS 27 refuses to load (rust-lang/rust#157750).
-  CARGO_PROFILE_RELEASE_STRIP: 'none',
-  // Otherwise the C libraries are compiled for the macOS of the build machine's SDK.
-  MACOSX_DEPLOYMENT_TARGET: '11.0'
-}
+/** Otherwise the C libraries are compiled for the macOS of the build machine's SDK. */
+const MACOS_ENVIRONMENT = { MACOSX_DEPLOYMENT_TARGET: '11.0' }
 
 /** How Linux builds for `target`. Zig links, so that the addons for glibc run with 2.17. */
 function crossBuild(target) {
