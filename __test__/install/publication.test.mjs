@@ -18,6 +18,14 @@ const { name, version } = manifest
 const PNPM = '12.31.0'
 const WINDOWS = 'win32-x64-msvc'
 
+function assertLocksAllAddons(project, lockFile) {
+  const locked = readFileSync(join(project.directory, lockFile), 'utf8')
+  for (const platform of platforms) {
+    const addon = addonPackage(manifest, platform)
+    assert.match(locked, new RegExp(`node_modules/${addon}": \\{\\s+"version"|${addon}@${version}`))
+  }
+}
+
 describe('the first publication', { skip: process.platform === 'win32' }, () => {
   const registry = new Registry()
   const checkout = mkdtempSync(join(tmpdir(), 'rocketmq-native-release-'))
@@ -48,14 +56,6 @@ describe('the first publication', { skip: process.platform === 'win32' }, () => 
     await project.runExample()
     assert.equal(await project.run(`node_modules/.bin/${name}`, ['--version']), `${version}\n`)
     return project
-  }
-
-  function assertLocksAllAddons(project, lockFile) {
-    const locked = readFileSync(join(project.directory, lockFile), 'utf8')
-    for (const platform of platforms) {
-      const addon = addonPackage(manifest, platform)
-      assert.match(locked, new RegExp(`node_modules/${addon}": \\{\\s+"version"|${addon}@${version}`))
-    }
   }
 
   before(async () => {

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs'
 
 const LISTENING = '0A'
 /** 127.0.0.1, ::ffff:127.0.0.1 and ::1, in little-endian words. */
-const LOOPBACK = ['0100007F', '0000000000000000FFFF00000100007F', '00000000000000000000000001000000']
+const LOOPBACK = new Set(['0100007F', '0000000000000000FFFF00000100007F', '00000000000000000000000001000000'])
 
 /** The TCP ports on which the process `pid` listens. */
 export function listenersOf(pid: number): { port: number; isLoopback: boolean }[] {
@@ -17,6 +17,6 @@ export function listenersOf(pid: number): { port: number; isLoopback: boolean }[
     const { 1: local = '', 3: state, 9: inode = '' } = row.trim().split(/\s+/)
     if (state !== LISTENING || !sockets.has(inode)) return []
     const [address = '', port = ''] = local.split(':')
-    return { port: Number.parseInt(port, 16), isLoopback: LOOPBACK.includes(address) }
+    return { port: Number.parseInt(port, 16), isLoopback: LOOPBACK.has(address) }
   })
 }
