@@ -6,6 +6,9 @@ const MAX_OUTAGES = 256
 /** For this long after it returns, a broker may not have heartbeats from all its clients. */
 const RECOVERY_MS = 5_000
 
+/** The operations that report lost one-way sends. Nothing else tells of those, so no outage stands for them. */
+export const ONEWAY_LOSS = { dropped: 'sending one-way', unread: 'shutting down the producer' }
+
 /** A period in which a peer is unreachable. */
 export interface Outage {
   readonly sinceMs: number
@@ -52,6 +55,7 @@ export class Outages {
    * whose recovery is not seen here, so only an error that names one of our peers starts an outage.
    */
   recordFailure(error: Error, doing: string): Outage | undefined {
+    if (Object.values(ONEWAY_LOSS).includes(doing)) return undefined
     const outage = this.#outageOf(error, doing)
     if (outage !== undefined) outage.failures++
     return outage

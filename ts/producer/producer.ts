@@ -3,6 +3,7 @@ import type { RocketMQError } from '../errors.js'
 import { AbortedError, InvalidArgumentError, TimeoutError, asRocketMQError, quoted, toError } from '../errors.js'
 import type { ClientEvent } from '../diagnostics.js'
 import { readOptions } from '../options.js'
+import { ONEWAY_LOSS } from '../client/outages.js'
 import { abortable } from '../client/abortable.js'
 import type { ClientInstance } from '../client/client-instance.js'
 import { ClientLifecycle } from '../client/client-lifecycle.js'
@@ -623,7 +624,7 @@ export class Producer<Body = MessageBody> {
       if (address === undefined || outage || !onewayAddresses.delete(address)) continue
       const text = `the last one-way sends to ${address} may be lost, because it has not read them within ${timeoutMs} ms`
       const advice = 'if a quota slows them, use send(), or raise mqClientApiTimeout'
-      instance.report(new TimeoutError(`${text}; ${advice}`, timeoutMs, { address }), 'shutting down the producer')
+      instance.report(new TimeoutError(`${text}; ${advice}`, timeoutMs, { address }), ONEWAY_LOSS.unread)
     }
     context.sender.droppedOneways.flush()
     const trace = await this.#trace

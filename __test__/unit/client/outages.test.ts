@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { ClientStatus } from '../../../ts/client/client-status.js'
+import { ONEWAY_LOSS } from '../../../ts/client/outages.js'
 import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import type { Logger } from '../../../ts/diagnostics.js'
 import type { RocketMQError } from '../../../ts/errors.js'
@@ -32,6 +33,17 @@ async function pass(t: TestContext, ms: number): Promise<void> {
     await settle()
   }
 }
+
+it('an outage hides no report of lost one-way sends', () => {
+  const { logger, lines } = recorder()
+  const told: string[] = []
+  const status = new ClientStatus({ logger, onError: (_, doing) => told.push(doing) })
+  for (let count = 0; count < 4; count++) status.report(refused(BROKER), `heartbeat to ${BROKER}`)
+  const losses = Object.values(ONEWAY_LOSS)
+  for (const doing of losses) status.report(new ConnectionError('500 one-way sends are lost', BROKER), doing)
+  assert.deepEqual(told.slice(3), losses)
+  assert.equal(lines.filter(line => line.includes('are lost')).length, 2)
+})
 
 it('a consumer whose broker and name server are gone for ten seconds logs that once, and once that they are back', async t => {
   mockTimers(t)

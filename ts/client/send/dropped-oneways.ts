@@ -1,5 +1,6 @@
 import { ConnectionError, type RocketMQError } from '../../errors.js'
 import { SOON, timers } from '../../timers.js'
+import { ONEWAY_LOSS } from '../outages.js'
 import type { Sender } from './sender.js'
 
 const REPORT_INTERVAL_MS = 1_000
@@ -34,7 +35,7 @@ export class DroppedOneways {
       const text = `${sends} to broker ${brokerName} may not have left this process: ${cause.message}; use send() for messages that must not be lost`
       const error = new ConnectionError(text, instance.routes.masterAddress(brokerName) ?? '', { cause })
       const reporter = table.status ?? instance
-      reporter.report(error, 'sending one-way')
+      reporter.report(error, ONEWAY_LOSS.dropped)
     }
   }
 
