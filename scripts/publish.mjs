@@ -1,5 +1,5 @@
 /**
- * Publishes the packages in packages/, with the given options of `npm publish`: `node scripts/publish.mjs --dry-run`.
+ * Publishes the packages in packages/: `node scripts/publish.mjs [--dry-run] [--registry URL] [--otp CODE] [--tag TAG]`.
  * It skips what the registry has accepted before, so it can be run again after any failure.
  *
  * npm serves a package only after it has scanned it. The main package waits until all addons can be installed: an
@@ -10,6 +10,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
 import { addonPackage, platformOf, tarballName } from './package-names.mjs'
 
 /** A scan has taken 90 minutes. The timeout in release.yml covers two waits: for the addons and for the main package. */
@@ -23,7 +24,7 @@ const RUN_AGAIN = 'run this again with the same packages/. It skips what is publ
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
 const { name: main, version } = manifest
 const options = process.argv.slice(2)
-const isDryRun = options.includes('--dry-run')
+const { 'dry-run': isDryRun } = checkedOptions()
 
 const tarballOf = name => `./packages/${tarballName(name, version)}`
 const isPacked = name => existsSync(tarballOf(name))
@@ -33,6 +34,16 @@ function fail(text) {
   process.exit(1)
 }
 
+/** npm only warns of an option that it does not know, so a misspelt `--dry-run` would publish. */
+function checkedOptions() {
+  const text = { type: 'string' }
+  try {
+    return parseArgs({ options: { 'dry-run': { type: 'boolean' }, registry: text, otp: text, tag: text } }).values
+  } catch (error) {
+    return fail(`${error.message}. The options are --dry-run, --registry URL, --otp CODE and --tag TAG.`)
+  }
+}
+
 function npm(words, spawnOptions) {
   const shell = process.platform === 'win32'
   const result = spawnSync('npm', [...words, ...options], { encoding: 'utf8', shell, ...spawnOptions })
@@ -40,18 +51,20 @@ function npm(words, spawnOptions) {
   return result
 }
 
-/** Downloads the package, because a version can be listed before its tarball is served. */
-function isInstallable(name) {
+function download(name) {
   // The user's cache has the tarball from `npm publish`, and the user's `min-release-age` would hide a new version.
   const cache = mkdtempSync(join(tmpdir(), 'rocketmq-native-publish-'))
   const env = { ...process.env, npm_config_cache: cache, npm_config_min_release_age: '0' }
-  const { status } = npm(['pack', `${name}@${version}`, '--dry-run', '--no-update-notifier'], { env })
+  const result = npm(['pack', `${name}@${version}`, '--dry-run', '--no-update-notifier'], { env })
   rmSync(cache, { recursive: true, force: true })
-  return status === 0
+  return result
 }
 
+/** A version can be listed before its tarball is served. */
+const isInstallable = name => download(name).status === 0
+
 function publish(name) {
-  if (isInstallable(name)) return console.log(`${name} ${version} is published already`)
+  if (isInstallable(name)) return console.log(`${name} ${version} is published already, and is not replaced`)
   console.log(`Publishing ${name} ${version}`)
   // npm refuses a pre-release without a dist-tag, so that it does not become `latest`.
   const distTag = version.includes('-') ? ['--tag', 'next'] : []
@@ -73,7 +86,8 @@ async function untilInstallable(names) {
     const list = pending.join(', ')
     const minutes = (Date.now() - start) / MINUTE_MS
     if (minutes >= WAIT_MINUTES) {
-      const cause = `After ${WAIT_MINUTES} minutes the registry still does not serve ${list}; npm may be holding a review`
+      process.stderr.write(download(pending[0]).stderr)
+      const cause = `After ${WAIT_MINUTES} minutes the registry still does not serve ${list}; a 404 can mean a review`
       fail(`${cause}. When \`npm pack --dry-run ${pending[0]}@${version}\` works, ${RUN_AGAIN}.`)
     }
     console.log(`Waiting for the registry to serve ${list} (${minutes.toFixed(1)} of at most ${WAIT_MINUTES} minutes)`)

@@ -77,6 +77,8 @@ describe('the first publication', { skip: process.platform === 'win32' }, () => 
   it('refuses the tag of another version', () =>
     assert.rejects(publish({ GITHUB_REF_TYPE: 'tag', GITHUB_REF_NAME: 'v0.0.1' }), /The tag v0.0.1 is on version/))
 
+  it('refuses a misspelt option', () => assert.rejects(publish({}, '--dryrun'), /Unknown option '--dryrun'/))
+
   it('publishes nothing in a dry run, and would make each package public', async () => {
     const { stderr } = await publish({}, '--dry-run')
     assert.equal(stderr.match(/public access/g).length, platforms.length + 1)
