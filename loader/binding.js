@@ -15,6 +15,9 @@ const BUNDLED =
 const DEVELOPMENT =
   'rocketmq-native runs on the development build, which is slower. `npm run build` makes the fully optimized one.'
 
+/** Set by `npm test` and `npm run demo`. The variable of napi-rs would also replace the addons of other packages. */
+const chosen = process.env.ROCKETMQ_TEST_ADDON
+
 /** Bundlers replace `module` with an object of their own, which has no file name. */
 const isBundled = typeof module.filename !== 'string'
 
@@ -29,6 +32,7 @@ const isMissing = reason => reason.startsWith('Cannot find module')
 
 function explanation(reasons) {
   if (isBundled) return BUNDLED
+  if (chosen) return `ROCKETMQ_TEST_ADDON names ${chosen}, which failed to load. Give an absolute path, or unset it`
   const broken = reasons.find(reason => !isMissing(reason))
   if (broken !== undefined) return `the addon of rocketmq-native failed to load: ${broken.split('\n')[0]}. ${BUILD}`
   const { optionalDependencies = {} } = require('../package.json')
@@ -53,8 +57,6 @@ function developmentAddon() {
 
 function load() {
   try {
-    // Set by `npm test` and `npm run demo`. The variable of napi-rs would also replace the addons of other packages.
-    const chosen = process.env.ROCKETMQ_TEST_ADDON
     return chosen ? module.require(chosen) : require('../native.js')
   } catch (cause) {
     const reasons = reasonsOf(cause)

@@ -88,7 +88,7 @@ const isSlowRust = (program, test) => SLOW_RUST[program]?.some(start => test.sta
 function quickFiles() {
   const unknown = QUICK_FILES.find(file => !allFiles.includes(file))
   if (unknown === undefined) return QUICK_FILES
-  throw new Error(`${QUICK_LIST} lists ${unknown}, but __test__/${unknown}.test.ts does not exist: correct that line`)
+  throw new Error(`${QUICK_LIST} lists ${unknown}, but no test file has that name: write it as in unit/errors`)
 }
 
 function restFiles() {
