@@ -5,6 +5,7 @@ import type { MessageInit } from '../../../ts/index.js'
 import { toMessage } from '../../../ts/producer/send/content.js'
 import { MessageWritable } from '../../../ts/producer/writable.js'
 import { FROM_STORE } from '../../../ts/store/record-reader.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../support/fakes/records.js'
 
 const INIT = { topic: 'T', body: 'b' }
@@ -53,11 +54,16 @@ describe('a field of a message whose name is misspelt', () => {
   })
 
   it('fails a send, and a write to a stream', async () => {
-    const producer = new Producer({ producerGroup: 'g', namesrvAddr: '127.0.0.1:1' })
+    const remoting = new FakeRemoting()
+    remoting.route({ T: { a: 1 } })
+    await using producer = new Producer({ producerGroup: 'g', namesrvAddr: '127.0.0.1:1' }, registryOf(remoting))
+    await producer.start()
+    await assert.rejects(producer.send({ ...INIT, key: 'k' } as MessageInit), /no field key; did you mean keys\?/)
     const stream = producer.asWritable({ topic: 'T' })
     const failed = new Promise<Error>(resolve => stream.once('error', resolve))
     stream.write({ body: 'b', key: 'k' })
     assert.match((await failed).message, /no field key; did you mean keys\?/)
+    assert.deepEqual(remoting.sends, [])
   })
 })
 
