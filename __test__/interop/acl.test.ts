@@ -15,6 +15,7 @@ import {
   TransactionProducer
 } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
+import { ACCESS_DENIED, allowInFile } from '../support/background-errors.js'
 import { Cli } from '../support/cli.js'
 import { bodiesIn } from '../support/clients/stored.js'
 import { TemporaryDirectory } from '../support/owned.js'
@@ -23,6 +24,8 @@ import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { mqadmin, type User } from './helpers/secured-admin.js'
 import { tlsFlags } from './helpers/secured-flags.js'
+
+allowInFile(ACCESS_DENIED)
 
 const AUTH = 'org.apache.rocketmq.auth'
 const ADMIN: User = { accessKey: 'rocketmq', secretKey: 'the-admin-secret' }
@@ -83,8 +86,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
       credentials,
       serializeType,
       sendMsgTimeout: 10_000,
-      retryTimesWhenSendFailed: 0,
-      onError: () => undefined
+      retryTimesWhenSendFailed: 0
     })
   }
 
@@ -330,8 +332,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
         sendMsgTimeout: 10_000,
         mqClientApiTimeout: 10_000,
         credentials: { ...ALICE, secretKey },
-        tls: { ca: tlsFixture('ca.pem') },
-        onError: () => undefined
+        tls: { ca: tlsFixture('ca.pem') }
       })
       await sender.start()
       const sent = sender.send({ topic: TOPIC, body: 'signed and encrypted' })

@@ -2,12 +2,15 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, Producer } from '../../ts/index.js'
+import { NOT_FOUND, allowInFile } from '../support/background-errors.js'
 import { describeAdminCommands } from '../support/checks/admin-commands.js'
 import { describeAdministration, describeRareAdministration } from '../support/checks/administration.js'
 import { describeDeclarations } from '../support/checks/declarations.js'
 import { untilDispatched } from '../support/clients/topics.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(NOT_FOUND)
 
 describe('an admin client', () => {
   let nameServer: ApacheNameServer

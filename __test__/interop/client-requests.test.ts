@@ -5,10 +5,13 @@ import { ClientRegistry } from '../../ts/client/client-registry.js'
 import { type ClientEvent, Producer, PushConsumer } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { OUTAGE, allow, allowInFile } from '../support/background-errors.js'
 import { rawCommand } from '../support/clients/raw-command.js'
 import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(OUTAGE)
 
 const TOPIC = 'ClientRequests'
 const GROUP = 'asked'
@@ -175,7 +178,6 @@ describe("a consumer of ours on Apache's broker, asked by Apache's admin client"
       namesrvAddr: nameServer.address,
       consumerGroup: 'sends_back',
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-      onError: () => undefined,
       useHeartbeatV2: true,
       heartbeatBrokerInterval: 500,
       rpcHook: {
@@ -187,7 +189,8 @@ describe("a consumer of ours on Apache's broker, asked by Apache's admin client"
           const { withoutSub } = JSON.parse(Buffer.from(body!).toString()) as { withoutSub: boolean }
           heartbeats.push(`${withoutSub} ${extFields['IS_SUPPORT_HEART_BEAT_V2']} ${extFields['IS_SUB_CHANGE']}`)
         }
-      }
+      },
+      onError: allow(/lost on the way/)
     })
     const topic = 'SendsBack'
     const sent = await sender.send({ topic, body: 'again', keys: 'k', properties: { city: 'Zürich' } })

@@ -2,11 +2,14 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { LitePullConsumer, Producer, PushConsumer } from '../../ts/index.js'
+import { UNACKNOWLEDGED, allowInFile } from '../support/background-errors.js'
 import { updateTopic } from '../support/clients/topics.js'
 import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
 import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
+
+allowInFile(UNACKNOWLEDGED)
 
 const COUNT = 20
 const KINDS = ['concurrent', 'orderly', 'pulling'] as const

@@ -3,10 +3,13 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { NOT_FOUND, allowInFile } from '../support/background-errors.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { NativeServer } from '../support/servers/native-server.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(NOT_FOUND)
 
 const CLUSTER = 'DefaultCluster'
 const COUNT = 10

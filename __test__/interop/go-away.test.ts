@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type ClientEvent, MessageQueue, Producer, RocketMQError, SendError } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { bodyOf, crcOf } from '../support/clients/bodies.js'
 import { type SentRow } from '../support/clients/client.js'
 import { NativeClient, sentRow } from '../support/clients/native-client.js'
@@ -12,6 +13,8 @@ import { updateTopic } from '../support/clients/topics.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { until } from '../support/until.js'
 import { ApacheBroker, type ApacheBrokerOptions, ApacheNameServer } from './helpers/apache-server.js'
+
+allowInFile(OUTAGE)
 
 const TOPIC = 'GoAway'
 const BYTES = 100
@@ -94,7 +97,6 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
       sendMsgTimeout: 10_000,
       // A heartbeat that times out on a slow JVM would close the connection before GO_AWAY does.
       mqClientApiTimeout: 30_000,
-      onError: () => undefined,
       rpcHook: {
         doBeforeRequest: () => undefined,
         doAfterResponse: (address, _request, { code }) => void (address === leaving.address && answers.push(code))

@@ -13,6 +13,7 @@ import {
 } from '../../ts/index.js'
 import { decodeProperties } from '../../ts/message/properties.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import '../support/background-errors.js'
 import { storedRecord } from '../support/clients/raw-command.js'
 import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'

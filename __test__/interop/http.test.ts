@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, startGateway } from '../../ts/index.js'
+import '../support/background-errors.js'
 import { call } from '../support/gateway.js'
 import { worker } from '../support/gateway-worker.js'
 import { until } from '../support/until.js'
@@ -11,7 +12,7 @@ test("a gateway sends, receives, retries, makes dead letters and follows on Apac
   t.after(async () => {
     for (const each of [broker, names]) await each[Symbol.asyncDispose]()
   })
-  const options = { namesrvAddr: names.address, onError: () => undefined }
+  const options = { namesrvAddr: names.address }
   await using admin = new Admin(options)
   await admin.start()
   await admin.topics.create('OverHttp', { readQueueNums: 1, writeQueueNums: 1 })

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startCluster } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { until } from '../support/until.js'
 import { JavaClient, type SteadyReport } from './helpers/java-client.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Orders'
 
@@ -44,7 +47,7 @@ describe("Apache's Java client on a cluster", { concurrency: true }, () => {
 
   it('leaves the name server of an isolated master at its next refresh', async t => {
     await using cluster = await startCluster()
-    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError: () => undefined })
+    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
     await admin.topics.create(topic)
     await using java = await JavaClient.start()

@@ -5,11 +5,14 @@ import { storeIn } from '../../ts/data-directory/locate.js'
 import { Admin } from '../../ts/index.js'
 import { verifyStore, writeLiteQueues } from '../../ts/native.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { LITE_PARENT, createLiteGroup, liteMember, sendLite } from '../support/clients/lite.js'
 import { rawCommand } from '../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
 import { ApacheBroker } from './helpers/apache-server.js'
+
+allowInFile(OUTAGE)
 
 const PLAIN = { consumerGroup: 'plain', topic: 'Chats', queueId: '0' }
 const commit = (port: number, commitOffset: string) =>

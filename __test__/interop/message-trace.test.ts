@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Producer, PushConsumer, type SendResult } from '../../ts/index.js'
 import type { PubTraceContext } from '../../ts/trace/trace-context.js'
+import { LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../support/background-errors.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { repositoryRoot } from '../support/repository.js'
 import { decodeTraceData } from '../support/trace-data.js'
@@ -12,6 +13,9 @@ import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { javaOutput } from './helpers/java-program.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
+
+// Under load, Apache's broker refuses requests as busy, and registers its topics late.
+allowInFile(OUTAGE)
 
 interface Received {
   readonly records: PubTraceContext[]
@@ -94,7 +98,7 @@ describe('message trace', () => {
       consumerGroup: 'traced_readers',
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
       enableTrace: true,
-      onError: () => undefined
+      onError: allow(LISTENER_FAILURE)
     })
     consumer.subscribe('Traced', 'x')
     let calls = 0

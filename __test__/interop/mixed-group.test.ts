@@ -1,11 +1,14 @@
 /** Consumer groups with members in Java and TypeScript, on Apache's broker and on ours, while everything around them changes. */
 import { describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { type GroupPlan, consumeThroughChanges } from '../support/checks/changing-group.js'
 import { MemberProcess } from '../support/clients/member-process.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(OUTAGE)
 
 const java = (): Promise<JavaClient> => JavaClient.start()
 const typescript = async (): Promise<MemberProcess> => MemberProcess.native()

@@ -7,10 +7,13 @@ import type { AddressInfo } from 'node:net'
 import { type TestContext, after, before, describe, it } from 'node:test'
 import { type ClientEvent, Producer, type ProducerOptions, type RPCHook, RouteError } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { brokerRegistered } from '../support/clients/raw-command.js'
 import { freePort } from '../support/ports.js'
 import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+
+allowInFile(OUTAGE)
 
 /** When the source of the name servers is asked: first, and then again and again (`MQClientInstance.java#startScheduledTask`). */
 const FIRST_MS = 10_000
@@ -141,7 +144,7 @@ describe("a producer finds Apache's name servers", () => {
     await once(addressServer, 'listening')
     t.after(() => addressServer.close())
     const namesrvDomain = `127.0.0.1:${(addressServer.address() as AddressInfo).port}`
-    const options = { namesrvDomain, namesrvDomainSubgroup: 'shop', unitName: 'u1', onError: () => undefined }
+    const options = { namesrvDomain, namesrvDomainSubgroup: 'shop', unitName: 'u1' }
     const watched = await start(t, options)
     await assertSends(watched.producer)
     assert.ok(!answered(watched, second))
@@ -165,7 +168,7 @@ describe("a producer finds Apache's name servers", () => {
     const lost = await ApacheNameServer.start()
     t.after(() => lost[Symbol.asyncDispose]())
     let list: string[] = [lost.address]
-    const watched = await start(t, { namesrvAddr: async () => list, onError: () => undefined })
+    const watched = await start(t, { namesrvAddr: async () => list })
     // It knows no broker, but answers.
     // A JVM that has just started may take longer for its first lookup than a send waits.
     const send = () => watched.producer.send({ topic: 'Finding', body: 'x' })
@@ -178,7 +181,7 @@ describe("a producer finds Apache's name servers", () => {
   })
 
   it('and goes on with the routes it knows when all of them are down, saying so of a topic it does not know', async t => {
-    const { producer } = await start(t, { namesrvAddr: [first.address, second.address], onError: () => undefined })
+    const { producer } = await start(t, { namesrvAddr: [first.address, second.address] })
     const known = { topic: 'Finding1', body: 'x' }
     await producer.send(known)
     for (const each of [first, second]) await each.process.kill()

@@ -1,9 +1,13 @@
 /** Our client on Apache's name server and broker. */
 import { after, before, describe } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { NativeClient } from '../support/clients/native-client.js'
 import { describeExchange } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
+
+// Under load, Apache's broker refuses requests as busy, and registers its topics late.
+allowInFile(OUTAGE)
 
 describe("our client on Apache's name server and broker", () => {
   const json = new NativeClient('JSON')

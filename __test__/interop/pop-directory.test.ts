@@ -2,12 +2,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Producer } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { rawCommand } from '../support/clients/raw-command.js'
 import { updateTopic } from '../support/clients/topics.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
 import { until } from '../support/until.js'
 import { ApacheBroker } from './helpers/apache-server.js'
+
+allowInFile(OUTAGE)
 
 const [POP, ACK, CHANGE_INVISIBLE_TIME] = [200_050, 200_051, 200_053]
 const BROKER_NAME = 'broker-moved'

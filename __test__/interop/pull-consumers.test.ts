@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { LitePullConsumer } from '../../ts/index.js'
+import { UNACKNOWLEDGED, allow } from '../support/background-errors.js'
 import { crcOf } from '../support/clients/bodies.js'
 import type { GroupMember, ReceivedRow } from '../support/clients/client.js'
 import { NativeClient } from '../support/clients/native-client.js'
@@ -88,7 +89,7 @@ describe("a pull consumer on Apache's broker", () => {
         namesrvAddr: names.address,
         consumerGroup: 'by_loop',
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-        onError: () => undefined
+        onError: allow(UNACKNOWLEDGED)
       })
       consumer.subscribe(topic)
       await consumer.start()

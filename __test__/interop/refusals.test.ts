@@ -9,6 +9,7 @@ import {
   RouteError,
   SendError
 } from '../../ts/index.js'
+import '../support/background-errors.js'
 import { updateTopic } from '../support/clients/topics.js'
 import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'

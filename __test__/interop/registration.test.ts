@@ -1,6 +1,7 @@
 /** Brokers at the other side's name server. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { crcOf } from '../support/clients/bodies.js'
 import type { Client } from '../support/clients/client.js'
 import { NativeClient } from '../support/clients/native-client.js'
@@ -10,6 +11,8 @@ import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(OUTAGE)
 
 const COUNT = 20
 const BYTES = 100

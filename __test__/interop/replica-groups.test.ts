@@ -1,10 +1,13 @@
 /** Apache's Java client and mqadmin, on their default settings, with three nodes of three replica groups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { brokersWith, onAll } from '../support/servers/replica-groups.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(OUTAGE)
 
 test("mqadmin changes topics once, and Java's client fails no send when a master is killed and moves back", async t => {
   await using site = (await Site.plan({ groups: 3, baseSettings: {} })).spawn()

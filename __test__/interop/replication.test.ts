@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { TransactionProducer } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { rawCommand, storedRecord } from '../support/clients/raw-command.js'
 import { until } from '../support/until.js'
 import { type Replica, ReplicaGroup, TOPIC, queueEnd, sendAcknowledged } from './helpers/replicas.js'
+
+allowInFile(OUTAGE)
 
 const GET_TIMER_CHECK_POINT = 60
 
@@ -37,7 +40,6 @@ it("leaves its first timer, delayed message and open transaction to Apache's sla
     producerGroup: 'transactions',
     pollNameServerInterval: 500,
     heartbeatBrokerInterval: 500,
-    onError: () => undefined,
     transactionListener: { checkLocalTransaction: () => 'COMMIT_MESSAGE' }
   })
   await producer.start()

@@ -9,6 +9,7 @@ import {
   createReplyMessage,
   getReplyToClient
 } from '../../ts/index.js'
+import '../support/background-errors.js'
 import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'

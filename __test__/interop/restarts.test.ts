@@ -1,8 +1,11 @@
 /** Our producer on Apache's broker, which is killed and started again. */
 import { after, before, describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { sendThroughRestarts } from '../support/checks/restarts.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+
+allowInFile(OUTAGE)
 
 describe("a producer under load on Apache's broker", () => {
   let nameServer: ApacheNameServer

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, Broker, NotSupportedError, VirtualClock } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { startProducer } from '../support/clients/clients.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { NativeNameServer } from '../support/servers/native-server.js'
@@ -19,6 +20,8 @@ import { until } from '../support/until.js'
 import { ApacheBroker } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
 
+allowInFile(OUTAGE)
+
 const SHARED = {
   ...SMALL_FILES,
   brokerName: 'broker-moved',
@@ -26,13 +29,12 @@ const SHARED = {
   maxHashSlotNum: 1_000,
   maxIndexNum: 4_000
 }
-const onError = (): void => undefined
 
 test("Apache's broker serves the log of a store with an archive, and leaves archive and purges as they were", async () => {
   using directory = new TemporaryDirectory()
   await using nameServer = await NativeNameServer.start()
   await using java = await JavaClient.start()
-  await using admin = new Admin({ namesrvAddr: nameServer.address, onError })
+  await using admin = new Admin({ namesrvAddr: nameServer.address })
   await admin.start()
   const clock = new VirtualClock()
   const startOurs = (): Promise<Broker> => {

@@ -2,11 +2,14 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { succeeds } from '../support/cli.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
 import { Sdk } from './helpers/sdks.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Orders'
 /** Several times the 3 s for which a send waits. */

@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startServer } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { LITE_PARENT } from '../support/clients/lite.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { SDK_LANGUAGES, Sdk, type SdkLanguage } from './helpers/sdks.js'
+
+allowInFile(OUTAGE)
 
 /** SDKs refresh their routes every 30 s. */
 const BEFORE_A_REFRESH = { timeoutMs: 25_000 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../ts/index.js'
+import '../support/background-errors.js'
 import { LITE_PARENT, createLiteGroup } from '../support/clients/lite.js'
 import { until } from '../support/until.js'
 import { type LiteStart, type Received, SDK_LANGUAGES, Sdk } from './helpers/sdks.js'

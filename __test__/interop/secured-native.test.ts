@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, type ServerTlsOptions, startServer } from '../../ts/index.js'
+import { ACCESS_DENIED, allowInFile } from '../support/background-errors.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { tlsFixture } from '../support/tls.js'
 import { javaOutput, runJava } from './helpers/java-program.js'
 import { tlsFlags } from './helpers/secured-flags.js'
+
+allowInFile(ACCESS_DENIED)
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret' }
 const AUTH = 'org.apache.rocketmq.auth'

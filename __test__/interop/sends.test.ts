@@ -12,6 +12,7 @@ import {
   selectMessageQueueByRandom
 } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
+import '../support/background-errors.js'
 import { bodyOf, crcOf } from '../support/clients/bodies.js'
 import type { GroupMember, ReceivedRow } from '../support/clients/client.js'
 import { storedRecord } from '../support/clients/raw-command.js'

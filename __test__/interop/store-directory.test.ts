@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import type { ReceivedRow } from '../support/clients/client.js'
 import { untilCommitted } from '../support/clients/topics.js'
 import { TemporaryDirectory } from '../support/owned.js'
@@ -11,6 +12,8 @@ import type { ServerProcess } from '../support/servers/server-process.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
+
+allowInFile(OUTAGE)
 
 /** A running broker on a given store directory. */
 interface StoreServer extends AsyncDisposable {

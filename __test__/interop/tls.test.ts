@@ -10,11 +10,14 @@ import {
   SendStatus,
   type TlsOptions
 } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { tlsFixture } from '../support/tls.js'
 import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { tlsFlags } from './helpers/secured-flags.js'
+
+allowInFile(OUTAGE)
 
 const CA = tlsFixture('ca.pem')
 const CLIENT = { ca: CA, cert: tlsFixture('client.pem'), key: tlsFixture('client.key') }
@@ -38,8 +41,7 @@ class Cluster {
       namesrvAddr: this.address,
       producerGroup: 'TlsProducers',
       tls,
-      sendMsgTimeout: 10_000,
-      onError: () => undefined
+      sendMsgTimeout: 10_000
     })
   }
 

@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { type MessageExt, type MessageInit, Admin, TransactionProducer } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { storedRecord } from '../support/clients/raw-command.js'
 import { TextConsumer } from '../support/clients/text-consumer.js'
 import { TemporaryDirectory } from '../support/owned.js'
@@ -14,6 +15,8 @@ import { NativeNameServer, NativeServer } from '../support/servers/native-server
 import type { BrokerProperties } from '../support/servers/server-process.js'
 import { until } from '../support/until.js'
 import { ApacheBroker } from './helpers/apache-server.js'
+
+allowInFile(OUTAGE)
 
 type Broker = AsyncDisposable & { readonly port: number; stop(): Promise<void> }
 type Start = (storeDirectory: string, nameServerPort: number, properties: BrokerProperties) => Promise<Broker>

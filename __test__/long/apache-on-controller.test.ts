@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, NameServer } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { ApacheBroker } from '../interop/helpers/apache-server.js'
 import { JavaClient } from '../interop/helpers/java-client.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../support/clients/clients.js'
@@ -9,8 +10,9 @@ import { TemporaryDirectory } from '../support/owned.js'
 import { freePort } from '../support/ports.js'
 import { until } from '../support/until.js'
 
+allowInFile(OUTAGE)
+
 const [BROKER, TOPIC] = ['broker-apache', 'Orders']
-const onError = (): void => undefined
 
 test("Apache's brokers fail over under our controller, and mqadmin manages them", async t => {
   const directory = new TemporaryDirectory()
@@ -34,7 +36,7 @@ test("Apache's brokers fail over under our controller, and mqadmin manages them"
   }
   await using one = await ApacheBroker.launch({ nameServerPort: ports[0]!, properties })
   await using other = await ApacheBroker.launch({ nameServerPort: ports[0]!, properties })
-  await using admin = new Admin({ namesrvAddr, onError })
+  await using admin = new Admin({ namesrvAddr })
   await admin.start()
   const inSync = (): Promise<boolean> =>
     until(
@@ -44,7 +46,7 @@ test("Apache's brokers fail over under our controller, and mqadmin manages them"
     )
   await inSync()
   await admin.topics.create(TOPIC, {}, { brokers: [one.address, other.address] })
-  await using producer = await startProducer({ nameServerAddress: namesrvAddr }, { sendMsgTimeout: 25_000, onError })
+  await using producer = await startProducer({ nameServerAddress: namesrvAddr }, { sendMsgTimeout: 25_000 })
   await sendTexts(producer, TOPIC, numbered('m', 10))
   assert.deepEqual([...(await admin.replicas.lag()).values()], [0])
 
@@ -63,7 +65,7 @@ test("Apache's brokers fail over under our controller, and mqadmin manages them"
 
   await (one.address === slave.address ? one : other).process.kill()
   await sendTexts(producer, TOPIC, numbered('m', 10, 20))
-  await using consumer = await TestConsumer.start({ nameServerAddress: namesrvAddr }, { topic: TOPIC, onError })
+  await using consumer = await TestConsumer.start({ nameServerAddress: namesrvAddr }, { topic: TOPIC })
   await until('all are received', () => new Set(consumer.bodies).size === 30)
   await assert.rejects(admin.replicas.remove(BROKER, master!.id), /the replica is alive/)
   await mqadmin('cleanBrokerMetadata', ...names)

@@ -6,6 +6,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, after, before, describe, it } from 'node:test'
 import { parse } from 'yaml'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { repositoryRoot } from '../support/repository.js'
 import { until } from '../support/until.js'
@@ -13,6 +14,8 @@ import { ControlPlane } from './chart/control-plane.js'
 import type { CronJob, Deployment, Service, StatefulSet } from './chart/objects.js'
 import { PREVIOUS_RELEASE, PodRunner } from './chart/pod-runner.js'
 import { CHART, ON_S3, PASSWORDS, Release } from './chart/release.js'
+
+allowInFile(OUTAGE)
 
 const on = { enabled: true }
 const EVERYTHING = {

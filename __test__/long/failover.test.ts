@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { Admin, ReplicaGroup } from '../../ts/index.js'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import type { NodeProcess } from '../support/servers/node-process.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
@@ -16,6 +17,8 @@ import { FAULTS } from './failover/faults.js'
 import { Load, NODE_SETTINGS, TOPIC } from './failover/load.js'
 import { judge } from './failover/oracle.js'
 import { TearingProxy } from './failover/tearing-proxy.js'
+
+allowInFile(OUTAGE)
 
 const failovers = Number(process.env['FAILOVERS'] ?? 30)
 const seed = process.env['SEED'] ?? String(randomInt(1_000_000))

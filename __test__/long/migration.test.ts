@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'
 import { it } from 'node:test'
 import { Admin } from '../../ts/index.js'
+import { NOT_FOUND, OUTAGE, allowInFile } from '../support/background-errors.js'
 import { ApacheBroker, ApacheNameServer } from '../interop/helpers/apache-server.js'
 import { cli, succeeds } from '../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../support/clients/clients.js'
@@ -10,6 +11,8 @@ import { bodiesIn } from '../support/clients/stored.js'
 import { writeProperties } from '../support/servers/server-process.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
+
+allowInFile(OUTAGE, NOT_FOUND)
 
 const topic = 'Orders'
 const FILES = { mappedFileSizeCommitLog: 1 << 20, maxMessageSize: 1 << 18, maxHashSlotNum: 1_000, maxIndexNum: 10_000 }
@@ -22,7 +25,7 @@ async function send(nameServerAddress: string, texts: readonly string[]): Promis
 it("Apache's master becomes three nodes, and one of those Apache's master again", async () => {
   await using site = await Site.plan({ settings: { brokerName: 'broker-apache', timerWheelFileEnable: true } })
   await using nameServer = await ApacheNameServer.start()
-  await using admin = new Admin({ namesrvAddr: nameServer.address, onError: () => undefined })
+  await using admin = new Admin({ namesrvAddr: nameServer.address })
   const storeDirectory = site.nodes[0]!.dataDir
   const [before, after] = [numbered('before', 8), numbered('after', 8)]
   {

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../support/background-errors.js'
 import { GrpcProxy } from '../../benches/e2e/grpc-proxy.js'
 import { Admin, startCluster, startServer } from '../../ts/index.js'
 import { PEER_JVM_FLAGS, ownClassPath } from '../interop/helpers/java-peer.js'
@@ -12,6 +13,8 @@ import { Sdk } from '../interop/helpers/sdks.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { repositoryRoot } from '../support/repository.js'
 import { until } from '../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const programs = join(repositoryRoot(), '__test__', 'long', 'old-clients')
 const ROOT = { accessKey: 'operator', secretKey: 'operator-secret' }

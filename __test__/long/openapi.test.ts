@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { startGateway, startServer } from '../../ts/index.js'
+import '../support/background-errors.js'
 import { OwnedProcess, TemporaryDirectory } from '../support/owned.js'
 import { pipPackage } from '../support/pip.js'
 

@@ -3,11 +3,14 @@ import assert from 'node:assert/strict'
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { succeeds } from '../support/cli.js'
 import { bodiesIn } from '../support/clients/stored.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { Load, TOPIC } from './failover/load.js'
+
+allowInFile(OUTAGE)
 
 const previous = process.env['PREVIOUS_RELEASE']
 const skip = process.platform === 'win32' || (previous === undefined && 'PREVIOUS_RELEASE is not set')

@@ -1,8 +1,11 @@
 /** Our broker and Apache's as replicas of each other, in either role. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { ReplicaGroup, TOPIC, logEnd, queueEnd, send, sendAcknowledged } from '../interop/helpers/replicas.js'
 import { rawCommand } from '../support/clients/raw-command.js'
+
+allowInFile(OUTAGE)
 
 const [QUERY_CONSUMER_OFFSET, UPDATE_CONSUMER_OFFSET] = [14, 15]
 const MASTER = { brokerRole: 'SYNC_MASTER', inSyncReplicas: 2, timerFlushIntervalMs: 3000 }

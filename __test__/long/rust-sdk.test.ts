@@ -1,9 +1,12 @@
 /** Apache's SDK for Rust on its default settings. It is not among the interop tests, because it takes minutes to compile. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { Sdk } from '../interop/helpers/sdks.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
+
+allowInFile(OUTAGE)
 
 it('uses three replica groups through one address, during a hand-over and after a kill', async () => {
   await using sdk = await Sdk.start('Rust')

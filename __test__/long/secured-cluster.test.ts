@@ -5,9 +5,12 @@ import { test } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Admin, type Server, startServer } from '../../ts/index.js'
 import { createSelfSigned } from '../../ts/native.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../support/background-errors.js'
 import { TestConsumer, startProducer } from '../support/clients/clients.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { until } from '../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 test('a cluster with TLS and users survives the replacement of its master by an empty machine', async t => {
   const directory = new TemporaryDirectory()
@@ -28,7 +31,7 @@ test('a cluster with TLS and users survives the replacement of its master by an 
     nameServerCredentials: { accessKey: 'nodes', secretKey: 'of the nodes' }
   } as const
   for (const plan of network.nodes) servers.push(await startServer({ ...plan, ...security }))
-  const anonymous = { namesrvAddr: network.nameServerAddress, tls: { ca: pem.certificate }, onError: () => undefined }
+  const anonymous = { namesrvAddr: network.nameServerAddress, tls: { ca: pem.certificate } }
   const client = { ...anonymous, credentials }
   await using admin = new Admin(client)
   await using stranger = new Admin(anonymous)

@@ -2,11 +2,14 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../support/background-errors.js'
 import { fillFirstSet, fillSecondSet, settleDifferences } from '../support/checks/differing-sets.js'
 import { startProducer } from '../support/clients/clients.js'
 import { SECURED, accepts, superUser } from '../support/servers/secured-site.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const release = process.env['UNSUPPORTED_RELEASE']
 const skip = process.platform === 'win32' || (release === undefined && 'UNSUPPORTED_RELEASE is not set')
@@ -19,7 +22,7 @@ for (const [kind, options] of Object.entries({ open: {}, secured: SECURED })) {
     const { admin, nodes } = site
     await site.createTopic('Events')
     if (options === SECURED) await admin.access.createUser('shop', superUser('shop'))
-    const client = { ...(options === SECURED && SECURED.client), sendMsgTimeout: 30_000, onError: () => undefined }
+    const client = { ...(options === SECURED && SECURED.client), sendMsgTimeout: 30_000 }
     await using producer = await startProducer(site, client)
     let sent = 0
     const send = async (): Promise<void> => {

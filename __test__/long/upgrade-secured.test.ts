@@ -3,11 +3,14 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../support/background-errors.js'
 import { startProducer } from '../support/clients/clients.js'
 import { keyOf } from '../support/servers/secured-setup.js'
 import { SECURED, accepts, superUser } from '../support/servers/secured-site.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const previous = process.env['PREVIOUS_RELEASE']
 const skip = process.platform === 'win32' || (previous === undefined && 'PREVIOUS_RELEASE is not set')
@@ -21,7 +24,7 @@ test('a secured cluster is upgraded node by node, and no node gets in without --
   await site.createTopic('Events')
   await admin.access.createUser('boss', superUser('boss'))
   await admin.access.deleteUser('root')
-  const client = { credentials: keyOf('boss'), sendMsgTimeout: 30_000, onError: () => undefined }
+  const client = { credentials: keyOf('boss'), sendMsgTimeout: 30_000 }
   await using producer = await startProducer(site, client)
 
   let sent = 0

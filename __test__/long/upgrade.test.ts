@@ -4,12 +4,15 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { handOverWhenInSync } from '../support/servers/masters.js'
 import type { NodeProcess } from '../support/servers/node-process.js'
 import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { Load, NODE_SETTINGS, TOPIC } from './failover/load.js'
 import { judge } from './failover/oracle.js'
+
+allowInFile(OUTAGE)
 
 const previous = process.env['PREVIOUS_RELEASE']
 const skip = process.platform === 'win32' || (previous === undefined && 'PREVIOUS_RELEASE is not set')

@@ -5,11 +5,14 @@ import { examineGroup } from '../../../ts/doctor/group.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
 import { viewRecord } from '../../../ts/message/view-record.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { ACCESS_DENIED, LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { FakeCluster, FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 import { recordsAt } from '../../support/fakes/records.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 describe('steering a cluster', () => {
   let server: Server
@@ -51,8 +54,8 @@ describe('steering a cluster', () => {
       topic,
       consumerGroup: topic,
       maxReconsumeTimes: 0,
-      onError: () => undefined,
-      listener: () => Promise.reject(new Error('refused'))
+      listener: () => Promise.reject(new Error('refused')),
+      onError: allow(LISTENER_FAILURE)
     })
     await until('all are dead letters', async () => (await admin.messages.countDeadLetters(topic)) === count)
   }
@@ -185,7 +188,12 @@ describe('steering a cluster', () => {
   it('has the doctor find a listener that hangs at its first message, and a forbidden topic', async t => {
     await fill('Hanging', 1)
     const { passed, open } = gateway()
-    const options = { topic: 'Hanging', consumerGroup: 'Hanging', listener: () => passed, onError: () => undefined }
+    const options = {
+      topic: 'Hanging',
+      consumerGroup: 'Hanging',
+      listener: () => passed,
+      onError: allow(ACCESS_DENIED)
+    }
     await using member = await TestConsumer.start(server, options)
     using _ = { [Symbol.dispose]: open }
     await until('it has queues', () => member.consumer.assignedMessageQueues.length > 0)

@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
+import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { describeAdministration, describeRareAdministration } from '../../support/checks/administration.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 import { writeManyNames } from '../helpers/many-names.js'
+
+allowInFile(NOT_FOUND)
 
 describe('an admin client', () => {
   let server: Server

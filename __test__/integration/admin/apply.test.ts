@@ -4,11 +4,14 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Declaration, type Server, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { describeDeclarations, summaryOf } from '../../support/checks/declarations.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 describe('on one broker', () => {
   let server: Server

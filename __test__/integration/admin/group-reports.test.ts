@@ -14,12 +14,15 @@ import {
 } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { UNACKNOWLEDGED, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 
-const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
+allowInFile(UNACKNOWLEDGED)
+
+const QUICK = { persistConsumerOffsetInterval: 100 }
 
 describe('reports on a group', () => {
   const clock = new VirtualClock()
@@ -34,7 +37,7 @@ describe('reports on a group', () => {
     })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
-    producer = await startProducer(server, { onError: QUICK.onError })
+    producer = await startProducer(server)
   })
 
   after(async () => {

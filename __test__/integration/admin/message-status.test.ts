@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { MessageExt, MessageLookup, MessageState, MessageStatus, Producer, Server } from '../../../ts/index.js'
 import { Admin, LiteTopicConsumer, SimpleConsumer, VirtualClock, startServer } from '../../../ts/index.js'
+import { DELIVERY_LIMIT, LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { ask, startConsole } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, gateway, startProducer } from '../../support/clients/clients.js'
@@ -12,7 +13,7 @@ import { DAY_MS, SHORT_LOG, createTopic, fillLogFile } from '../../support/serve
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 
-const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
+const QUICK = { persistConsumerOffsetInterval: 100 }
 
 describe('the status of a message', () => {
   const clock = new VirtualClock()
@@ -45,6 +46,7 @@ describe('the status of a message', () => {
       consumerGroup: topic,
       consumeMode: 'POP',
       ...failing,
+      onError: allow(LISTENER_FAILURE, DELIVERY_LIMIT),
       ...options
     })
   }
@@ -87,7 +89,8 @@ describe('the status of a message', () => {
             if (++calls > gates.length) return
             await gates[calls - 1]!.passed
             throw new TypeError(`call ${calls}`, { cause: new Error('refused') })
-          }
+          },
+          onError: allow(LISTENER_FAILURE)
         })
         await reaches(topic, lookup, 'running', 1)
         gates[0]!.open()
@@ -274,7 +277,8 @@ describe('the status of a message', () => {
       topic,
       consumerGroup: topic,
       consumeMode: 'POP',
-      listener: () => assert.fail(new RangeError('too large'))
+      listener: () => assert.fail(new RangeError('too large')),
+      onError: allow(LISTENER_FAILURE)
     })
     const status = await reaches(topic, { id: msgId }, 'retrying', 1)
     assert.equal(status.failure?.clientId, worker.consumer.clientId)
@@ -328,7 +332,8 @@ const FAILING = {
   consumerGroup: 'workers',
   consumeMode: 'POP',
   retry: { attempts: 1 },
-  listener: () => assert.fail('down')
+  listener: () => assert.fail('down'),
+  onError: allow(LISTENER_FAILURE)
 } as const
 
 it('a job is unknown once its dead letter has left the log without a trace', async () => {
@@ -368,13 +373,19 @@ it('without a key index a finished job is unknown, and the command line names th
 it('Get on a topic and a group shows their delayed messages and retries, and no others', async () => {
   await using setup = await setUpSecured(['Jobs', 'Other'])
   await setup.addUser('web', 'Allow Get Topic:Jobs', 'Allow Get Group:workers')
-  const asRoot = { credentials: keyOf('root'), onError() {} }
+  const asRoot = { credentials: keyOf('root') }
   await using producer = await startProducer(setup.server, asRoot)
   for (const topic of ['Jobs', 'Other']) {
     await producer.send({ topic, body: 'x', keys: 'later', delayMs: 600_000 })
     await producer.send({ topic, body: 'x', keys: 'failing' })
   }
-  const options = { ...asRoot, topic: 'Jobs', consumerGroup: 'workers', listener: () => assert.fail('down') }
+  const options = {
+    ...asRoot,
+    topic: 'Jobs',
+    consumerGroup: 'workers',
+    listener: () => assert.fail('down'),
+    onError: allow(LISTENER_FAILURE)
+  }
   await using worker = await TestConsumer.start(setup.server, options)
   worker.consumer.subscribe('Other')
   await using admin = new Admin({ namesrvAddr: setup.namesrvAddr, credentials: keyOf('web') })

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, InvalidArgumentError, type NextTimersOptions, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -91,8 +92,8 @@ describe('the next timer messages', () => {
     await using _ = await TestConsumer.start(site.server, {
       topic: 'Jobs',
       retry: { backoff: HOUR },
-      onError: () => undefined,
-      listener: ([message]) => Promise.reject(new Error(`${seen.push(String(message!.body))}`))
+      listener: ([message]) => Promise.reject(new Error(`${seen.push(String(message!.body))}`)),
+      onError: allow(LISTENER_FAILURE)
     })
     site.server.clock.advance(2 * MINUTE)
     const retry = await until('a retry waits', async () => (await site.next({ search: '%RETRY%' }))[0])

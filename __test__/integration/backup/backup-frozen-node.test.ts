@@ -1,9 +1,12 @@
 /** A frozen process accepts connections and never responds. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { succeeds } from '../../support/cli.js'
 import { sendTexts, startProducer } from '../../support/clients/clients.js'
 import { Site } from '../../support/servers/site.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Orders'
 /** The timeout of a request for a page, which a backup must not wait for. */

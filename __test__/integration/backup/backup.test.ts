@@ -7,6 +7,7 @@ import { describe, it } from 'node:test'
 import { listBrokers } from '../../../ts/console/brokers.js'
 import { openFile } from '../../../ts/durable-files.js'
 import { type Admin, VirtualClock, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
 import { Cli, cli, spawnCli, succeeds } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
@@ -26,6 +27,8 @@ import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 import { filesOf, open, paths, restoredBodies } from '../helpers/backups.js'
 import { flipBit } from '../helpers/damage.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Orders'
 

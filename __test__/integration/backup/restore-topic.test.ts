@@ -15,6 +15,7 @@ import {
   startServer
 } from '../../../ts/index.js'
 import { userProperties } from '../../../ts/message/properties.js'
+import { LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
 import { cli, spawnCli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
@@ -32,6 +33,8 @@ import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 import { flipBit } from '../helpers/damage.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
 const TWO_QUEUES = { readQueueNums: 2, writeQueueNums: 2 }
 
@@ -44,9 +47,9 @@ interface Servers {
 async function connect<S extends Servers>(server: S) {
   const directory = new TemporaryDirectory()
   const backup = join(directory.path, 'backup')
-  const admin = new Admin({ namesrvAddr: server.nameServerAddress, onError: () => undefined })
+  const admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
-  const producer = await startProducer(server, { onError: () => undefined })
+  const producer = await startProducer(server)
   const restoreArguments = (from: string, ...flags: string[]) => [
     'restore',
     from,
@@ -315,7 +318,7 @@ describe('a restore of one topic', { concurrency: 2 }, () => {
         consumerGroup: 'g',
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
         maxReconsumeTimes: 0,
-        onError: () => undefined
+        onError: allow(LISTENER_FAILURE)
       })
       consumer.subscribe(topic, '*', () => Promise.reject(new Error('no stock')))
       await consumer.start()

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { type Cli, cli, spawnCli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
@@ -11,6 +12,8 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import type { NodeProcess } from '../../support/servers/node-process.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Orders'
 const saved = numbered('m', 20)

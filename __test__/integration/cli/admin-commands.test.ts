@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../../ts/index.js'
+import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { describeAdminCommands } from '../../support/checks/admin-commands.js'
 import { cli } from '../../support/cli.js'
 import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
+
+allowInFile(NOT_FOUND)
 
 const SYSTEM_BUSY = 2
 

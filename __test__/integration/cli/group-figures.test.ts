@@ -5,9 +5,11 @@ import { SendRate, finishedRate } from '../../../ts/console/rates.js'
 import type { GroupDetails } from '../../../ts/console/types.js'
 import { readGroup } from '../../../ts/doctor/group.js'
 import { Admin, NonRetryableError, type Producer, PushConsumer, type Server, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { ask, startConsole } from '../../support/checks/console.js'
 import { succeeds } from '../../support/cli.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 
 function chargeCard(): never {
@@ -17,6 +19,8 @@ function chargeCard(): never {
 }
 
 describe('the figures of a group', () => {
+  // In the default directory, a broadcasting member would find its offsets of the previous run.
+  const offsets = new TemporaryDirectory()
   let server: Server
   let producer: Producer
   let admin: Admin
@@ -34,6 +38,7 @@ describe('the figures of a group', () => {
   after(async () => {
     await Promise.all([admin.shutdown(), producer.shutdown()])
     await server.shutdown()
+    offsets[Symbol.dispose]()
   })
 
   for (const consumeMode of ['PULL', 'POP'] as const) {
@@ -64,15 +69,15 @@ describe('the figures of a group', () => {
     const options = {
       topic: 'Narrowed',
       consumerGroup: 'narrowed',
-      consumeMode: 'POP',
-      onError: () => undefined
+      consumeMode: 'POP'
     } as const
     await producer.send({ topic: 'Narrowed', tags: 'old', keys: 'job', body: 'x' })
     {
       await using _ = await TestConsumer.start(server, {
         ...options,
         retry: { backoff: 1_500 },
-        listener: () => assert.fail('no')
+        listener: () => assert.fail('no'),
+        onError: allow(LISTENER_FAILURE)
       })
       await until('it has failed', async () => {
         const [message] = await admin.messages.findByKey('Narrowed', 'job')
@@ -86,7 +91,11 @@ describe('the figures of a group', () => {
   it('count what the filter of a broadcasting group has skipped', async () => {
     await admin.topics.create('Broadcast', { readQueueNums: 1, writeQueueNums: 1 })
     const options = { topic: 'Broadcast', consumerGroup: 'listeners', expression: 'a' }
-    await using consumer = await TestConsumer.start(server, { ...options, messageModel: 'BROADCASTING' })
+    await using consumer = await TestConsumer.start(server, {
+      ...options,
+      messageModel: 'BROADCASTING',
+      localOffsetStoreDir: offsets.path
+    })
     for (const tags of 'bba') await producer.send({ topic: 'Broadcast', tags, body: tags })
     await consumer.untilReceived(1)
     assert.match(await run('groups', 'show', 'listeners'), /its filter has skipped 2 messages/)
@@ -100,8 +109,8 @@ describe('the figures of a group', () => {
       topic: 'Retried',
       consumerGroup: 'retrying',
       retry: { attempts: 3, backoff: 10 },
-      onError: () => undefined,
-      listener: () => Promise.reject(new Error('no'))
+      listener: () => Promise.reject(new Error('no')),
+      onError: allow(LISTENER_FAILURE)
     })
     await until('it is dead', async () => (await admin.messages.countDeadLetters('retrying')) === 1)
     assert.equal(await rate.next(new AbortController().signal), 0)
@@ -118,7 +127,8 @@ describe('the figures of a group', () => {
     await using all = await TestConsumer.start(server, {
       ...common,
       consumerGroup: 'all',
-      messageModel: 'BROADCASTING'
+      messageModel: 'BROADCASTING',
+      localOffsetStoreDir: offsets.path
     })
     await using orderly = new PushConsumer({ namesrvAddr: server.nameServerAddress, consumerGroup: 'orderly' })
     orderly.subscribe('Attempts')
@@ -185,8 +195,8 @@ describe('the figures of a group', () => {
     await using _ = await TestConsumer.start(server, {
       topic: 'Failing',
       consumerGroup: 'failing',
-      onError: () => undefined,
-      listener: chargeCard
+      listener: chargeCard,
+      onError: allow(LISTENER_FAILURE)
     })
     await until('it is dead', async () => (await admin.messages.countDeadLetters('failing')) === 1)
     const commands = [

@@ -36,7 +36,6 @@ describe('message commands', () => {
       topic: group,
       consumerGroup: group,
       maxReconsumeTimes: 0,
-      onError: () => undefined,
       listener: () => 'RECONSUME_LATER'
     })
     await until('all have failed', async () => (await admin.messages.countDeadLetters(group, { all: true })) === count)

@@ -4,7 +4,10 @@ import { once } from 'node:events'
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Producer, PushConsumer, type Server, ServiceState, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, gateway, sendTexts, startProducer } from '../../support/clients/clients.js'
+
+allowInFile(OUTAGE)
 
 describe('a producer', () => {
   let server: Server
@@ -92,8 +95,7 @@ describe('a producer', () => {
   it('says that no name server responds', async () => {
     await using producer = new Producer({
       namesrvAddr: '127.0.0.1:1',
-      producerGroup: 'lonely',
-      onError: () => undefined
+      producerGroup: 'lonely'
     })
     await producer.start()
     await assert.rejects(producer.send({ topic: 'Nobody', body: 'x' }), { code: 'RMQ_ROUTE' })
@@ -108,8 +110,7 @@ describe('a producer', () => {
     await using producer = new Producer({
       namesrvAddr,
       producerGroup: 'lonely',
-      mqClientApiTimeout: 60_000,
-      onError: () => undefined
+      mqClientApiTimeout: 60_000
     })
     try {
       await producer.start()

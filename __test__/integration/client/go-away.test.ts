@@ -8,8 +8,11 @@ import { Producer } from '../../../ts/index.js'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { routeBody } from '../../support/fakes/fake-remoting.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const GO_AWAY = 1500
 const LONG = { timeoutMs: 10_000 }

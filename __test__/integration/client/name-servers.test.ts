@@ -12,7 +12,10 @@ import {
   type Server,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { freePorts } from '../../support/ports.js'
+
+allowInFile(OUTAGE)
 
 async function sendOne(options: Omit<ProducerOptions, 'producerGroup'>): Promise<string> {
   await using producer = new Producer({ producerGroup: 'finding', ...options })
@@ -32,7 +35,7 @@ describe('a client finds its name servers', () => {
 
   it('among others that are down', async () => {
     const namesrvAddr = ['127.0.0.1:1', server.nameServerAddress, '127.0.0.1:2']
-    assert.equal(await sendOne({ namesrvAddr, onError: () => undefined }), 'SEND_OK')
+    assert.equal(await sendOne({ namesrvAddr }), 'SEND_OK')
   })
 
   it('by a function', async () => {
@@ -58,7 +61,13 @@ describe('the status of a producer', () => {
     const lines: string[] = []
     const log = (_fields: object, text: string): void => void lines.push(text)
     const logger: Logger = { debug: log, info: log, warn: log, error: log }
-    const producer = new Producer({ namesrvAddr: server.nameServerAddress, producerGroup: 'watched', logger })
+    // The server may stop before the one-way send is written.
+    const producer = new Producer({
+      namesrvAddr: server.nameServerAddress,
+      producerGroup: 'watched',
+      logger,
+      onError: allow(/a one-way send .* may not have left/)
+    })
     const seen: ClientEvent[] = []
     const reading = (async () => {
       for await (const event of producer.status()) {

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { Cli, spawnCli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
@@ -45,10 +46,10 @@ describe('a namespace with a bar', () => {
         consumerGroup: consumeMode,
         consumeMode,
         retry: { backoff: () => 1_000 },
-        onError: () => undefined,
         listener: ([message]) => {
           if (seen.push(message!.topic) === 1) throw new Error('once')
-        }
+        },
+        onError: allow(LISTENER_FAILURE)
       })
       await until('it is retried', () => seen.length === 2)
       assert.deepEqual(seen, [topic, topic])

@@ -13,6 +13,7 @@ import {
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { type MessageExt, Producer, PushConsumer, startServer } from '../../../ts/index.js'
 import { instrument } from '../../../ts/telemetry/opentelemetry.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer, gateway, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -72,12 +73,12 @@ it('a listener runs within a span that is linked to the one that sent the messag
   await using consumer = await TestConsumer.start(server, {
     topic: 'Linked',
     consumeThreadMax: 1,
-    onError: () => undefined,
     listener: async ([message]) => {
       if (message!.body.toString() === 'stuck') await stuck.passed
       await producer.send({ topic: 'Answers', body: 'a' })
       if (message!.body.toString() === 'bad') throw new TypeError('no')
-    }
+    },
+    onError: allow(LISTENER_FAILURE)
   })
   const spansOf = (name: string) => exporter.getFinishedSpans().filter(span => span.name === name)
   await until('two calls have ended', () => spansOf('process Linked').length === 2)

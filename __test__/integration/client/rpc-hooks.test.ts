@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { type HookedRequest, Message, Producer, type RPCHook, type Server, startServer } from '../../../ts/index.js'
 import { withProperties } from '../../../ts/message/message.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { allow } from '../../support/background-errors.js'
 import { TestConsumer, sendTexts } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -111,7 +112,7 @@ describe('hooks of a client', () => {
         assert.equal(request.extFields['AccessKey'], 'me')
       }
     }
-    const options = { namesrvAddr: server.nameServerAddress, rpcHook, onError: () => undefined }
+    const options = { namesrvAddr: server.nameServerAddress, rpcHook, onError: allow(/not this one/) }
     await using producer = new Producer({ ...options, producerGroup: 'hooked' })
     await producer.start()
     await sendTexts(producer, 'Hooked', ['five'])

@@ -14,12 +14,15 @@ import {
   TransactionProducer,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, UNACKNOWLEDGED, allowInFile } from '../../support/background-errors.js'
 import { setUp as setUpLite } from '../../support/checks/lite-topics.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, UNACKNOWLEDGED)
 
 const directory = new TemporaryDirectory()
 let server: Server
@@ -44,7 +47,7 @@ async function closedNameServer() {
 }
 
 const groupOf = (namesrvAddr: string, consumerGroup: string) =>
-  ({ namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', onError() {} }) as const
+  ({ namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' }) as const
 
 /** A consumer of the topic that has the name of its group, and how it gets its first messages once it runs. */
 type Maker = (
@@ -172,7 +175,7 @@ describe('a consumer whose start has failed', () => {
   it('starts once a lite topic that the broker has refused is removed', async () => {
     await using lite = await setUpLite(server)
     const consumerGroup = await lite.group({ 'lite.sub.client.quota': '2' })
-    await using consumer = new LiteTopicConsumer({ ...lite.at, consumerGroup, onError() {} })
+    await using consumer = new LiteTopicConsumer({ ...lite.at, consumerGroup })
     const got: MessageExt[] = []
     consumer.eachMessage(message => void got.push(message))
     await lite.send('kept', 'kept')

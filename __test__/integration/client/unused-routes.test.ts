@@ -4,10 +4,13 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import type { ConsumerHealth } from '../../../ts/index.js'
 import { Admin, MessageQueue, PushConsumer, SimpleConsumer, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { gateway, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const LEGACY = new MessageQueue('Legacy', 'old', 0)
 
@@ -34,8 +37,7 @@ async function twoBrokers(t: TestContext) {
     consumerGroup: 'g',
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' as const,
     pollNameServerInterval: 100,
-    heartbeatBrokerInterval: 100,
-    onError: () => undefined
+    heartbeatBrokerInterval: 100
   }
   return { server, old, options, own }
 }
@@ -50,7 +52,7 @@ function untilHealthyWith(consumer: { health(): Promise<ConsumerHealth> }, count
 describe('a consumer that unsubscribes from its only topic on a broker', () => {
   it('still gets the retries that are stored there, and is healthy once the broker is retired', async t => {
     const { server, old, options, own } = await twoBrokers(t)
-    const producer = own(await startProducer(server, { onError: options.onError }))
+    const producer = own(await startProducer(server))
     const consumer = own(new PushConsumer({ ...options, retry: { backoff: 1_000 } }))
     const attempts: number[] = []
     consumer.subscribe('Orders')

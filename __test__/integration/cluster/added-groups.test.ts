@@ -5,13 +5,15 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, type ServerOptions } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { handOverWhenInSync } from '../../support/servers/masters.js'
 import { GROUPS, brokersWith, messageCount, onAll } from '../../support/servers/replica-groups.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
+allowInFile(OUTAGE, ACCESS_DENIED)
+
 const PATIENT = { timeoutMs: 30_000 }
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 }
 
@@ -20,7 +22,7 @@ async function nodes(t: TestContext, replicaGroups: number, options: ServerOptio
   const directory = new TemporaryDirectory()
   const network = await Network.open(3, directory.path, 3)
   const servers: Server[] = []
-  const admin = new Admin({ namesrvAddr: network.nameServerAddress, credentials: options.auth?.admin, onError })
+  const admin = new Admin({ namesrvAddr: network.nameServerAddress, credentials: options.auth?.admin })
   t.after(async () => {
     await Promise.all([admin, ...servers].map(each => each.shutdown()))
     network.close()
@@ -63,7 +65,7 @@ test('a rolling restart adds groups, which get the topics, consumer groups and u
   await admin.access.allow('User:shop', [{ resource: 'Topic:Orders', actions: ['Pub'], decision: 'Allow' }])
   const sendToEach = async (secretKey: string): Promise<string[]> => {
     const credentials = { accessKey: 'shop', secretKey }
-    await using producer = await startProducer(network, { credentials, onError, retryTimesWhenSendFailed: 0 })
+    await using producer = await startProducer(network, { credentials, retryTimesWhenSendFailed: 0 })
     const queues = await producer.fetchPublishMessageQueues('Orders')
     const results = await Promise.allSettled(
       queues.map(queue => producer.send({ topic: 'Orders', body: 'order' }, queue))

@@ -3,12 +3,14 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { it } from 'node:test'
 import { startCluster } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { repositoryRoot } from '../../support/repository.js'
 
+allowInFile(OUTAGE)
+
 /** Longer than the timeouts of heartbeats, of Raft, and of a broker's polls for its role. */
 const STALL_MS = 4_000
-const onError = (): void => undefined
 
 /** The masters that the name servers list. Another process asks them, so this thread stays blocked. */
 function listedMasters(namesrvAddr: string): string[] {
@@ -25,7 +27,7 @@ function listedMasters(namesrvAddr: string): string[] {
 it('a blocked event loop changes no role or route, and an isolated master is still replaced', async () => {
   const events: string[] = []
   await using cluster = await startCluster({ onEvent: line => events.push(line) })
-  await using producer = await startProducer(cluster, { sendMsgTimeout: 60_000, onError })
+  await using producer = await startProducer(cluster, { sendMsgTimeout: 60_000 })
   const send = (): Promise<unknown> => producer.send({ topic: 'Orders', body: 'x' })
   await send()
   const master = await cluster.master()

@@ -9,12 +9,14 @@ import { join } from 'node:path'
 import { type TestContext, describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, Broker, type ClusterNode, NameServer, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { FAILOVER_DEFAULTS } from '../../support/servers/failover-defaults.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
-const onError = (): void => undefined
 const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
 /** Copies are recognized by the creation times of files. */
 const skip = process.platform === 'win32'
@@ -24,12 +26,12 @@ interface Target {
 }
 
 async function send(target: Target, ...bodies: string[]): Promise<void> {
-  await using producer = await startProducer(target, { sendMsgTimeout: 20_000, onError })
+  await using producer = await startProducer(target, { sendMsgTimeout: 20_000 })
   for (const body of bodies) await until(`${body} is sent`, () => producer.send({ topic, body }))
 }
 
 async function untilStored(target: Target, ...expected: string[]): Promise<void> {
-  await using admin = new Admin({ namesrvAddr: target.nameServerAddress, onError })
+  await using admin = new Admin({ namesrvAddr: target.nameServerAddress })
   await admin.start()
   const read = async (): Promise<boolean> => {
     const bodies = new Set<string>()
@@ -118,7 +120,7 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
   test('a leader sends its log again to a follower that was restored', { skip }, async t => {
     const backup = scratch(t)
     await using cluster = await clusterWithMessage()
-    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
     const leader = await admin.replicas.leader()
     const follower = cluster.nodes.find(node => node.nameServerAddress !== leader)!
@@ -179,7 +181,7 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     try {
       await send(network, 'first')
       const left = { nameServerAddress: servers[0]!.address }
-      await using admin = new Admin({ namesrvAddr: left.nameServerAddress, onError })
+      await using admin = new Admin({ namesrvAddr: left.nameServerAddress })
       await admin.start()
       const { master } = await admin.replicas.get('b', { controllers: addresses.split(';') })
       await Promise.all(servers.slice(1).map(server => server.shutdown()))

@@ -3,11 +3,14 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { it } from 'node:test'
 import { Admin, startCluster } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { fillFirstSet, fillSecondSet, settleDifferences } from '../../support/checks/differing-sets.js'
 import { succeeds } from '../../support/cli.js'
 import { SECURED, accepts, env, superUser } from '../../support/servers/secured-site.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const retentionAt = async (admin: Admin, address: string): Promise<string> => {
   const { fileReservedTime } = await admin.brokers.config(address)
@@ -133,7 +136,7 @@ it('a setting of the cluster reaches replaced nodes, further groups and standbys
 
 it('the nodes that are down count as outdated, also while the controllers have no leader', async () => {
   await using cluster = await startCluster()
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError: () => undefined })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   const master = await cluster.master()
   const majority = cluster.nodes.filter(node => node !== master)

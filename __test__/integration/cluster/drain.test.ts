@@ -5,17 +5,19 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, TimeoutError, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli, succeeds } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
 
 async function adminOf({ nameServerAddress }: { nameServerAddress: string }): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr: nameServerAddress, onError })
+  const admin = new Admin({ namesrvAddr: nameServerAddress })
   await admin.start()
   await admin.apply({ topics: { [topic]: {} } })
   return admin
@@ -25,7 +27,7 @@ describe('a drain', () => {
   it('moves the masters of a node without waiting for our clients, and they return after its restart', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
     await using admin = await adminOf(cluster)
-    await using producer = await startProducer(cluster, { onError })
+    await using producer = await startProducer(cluster)
     for (const body of 'abcdefghijklmnop') await producer.send({ topic, body })
     const node = await cluster.master()
     const masterOfFirst = async () => (await admin.replicas.get('broker-a')).master?.address
@@ -88,11 +90,11 @@ describe('a drain', () => {
       network.close()
       directory[Symbol.dispose]()
     })
-    await using waiting = new Admin({ namesrvAddr: network.nameServerAddress, onError })
+    await using waiting = new Admin({ namesrvAddr: network.nameServerAddress })
     await waiting.start()
     await until('all are ready', async () => (await waiting.replicas.readiness(servers[0]!.brokerAddress)).ready)
     await using admin = await adminOf(network)
-    await using producer = await startProducer(network, { onError })
+    await using producer = await startProducer(network)
     for (let sent = 0; sent < 8; sent++) await producer.send({ topic, body: randomBytes(200_000) })
     const { master } = await admin.replicas.get('broker-a')
     const [replaced, other] = [0, 1, 2].filter(index => servers[index]!.brokerAddress !== master!.address)

@@ -3,18 +3,20 @@ import { closeSync, cpSync, openSync, readFileSync, rmSync, writeFileSync, write
 import { join } from 'node:path'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, type ClusterNode, startCluster } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
 const FILE_BYTES = 1 << 20
-const onError = (): void => undefined
 
 async function setUp(t: TestContext) {
   const config = { mappedFileSizeCommitLog: FILE_BYTES, mappedFileSizeConsumeQueue: 20_000 }
   const cluster = await startCluster({ config })
-  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
-  const producer = await startProducer(cluster, { sendMsgTimeout: 60_000, onError })
+  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
+  const producer = await startProducer(cluster, { sendMsgTimeout: 60_000 })
   t.after(async () => {
     await Promise.all([admin.shutdown(), producer.shutdown()])
     await cluster.shutdown()

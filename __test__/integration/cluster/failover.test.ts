@@ -1,23 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, PushConsumer, startCluster, startServer } from '../../../ts/index.js'
+import { DIFFERENT_SUBSCRIPTIONS, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
-const onError = (): void => undefined
 /** No periodic refresh of the routes helps this producer to find a new master. */
-const PRODUCER = { sendMsgTimeout: 60_000, pollNameServerInterval: 3_600_000, onError }
+const PRODUCER = { sendMsgTimeout: 60_000, pollNameServerInterval: 3_600_000 }
 
 test('no send fails and no message is lost when the master hands over, stops or is isolated', async () => {
   const events: string[] = []
   await using cluster = await startCluster({ replicas: 3, onEvent: line => events.push(line) })
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   await admin.topics.create(topic)
   await using producer = await startProducer(cluster, PRODUCER)
-  await using consumer = await TestConsumer.start(cluster, { topic, onError })
+  await using consumer = await TestConsumer.start(cluster, { topic })
   const sent: string[] = []
   const sendDuring = async (change: Promise<unknown>): Promise<void> => {
     let isOver = false
@@ -59,13 +61,18 @@ test('no send fails and no message is lost when the master hands over, stops or 
 
 test('a queue passes to the next orderly member soon, although its unlock went to a master that has failed', async () => {
   await using cluster = await startCluster()
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
   await using producer = await startProducer(cluster, PRODUCER)
   const received = new Set<string>()
   const startMember = async (instanceName: string): Promise<PushConsumer> => {
-    const options = { namesrvAddr: cluster.nameServerAddress, consumerGroup: 'billing', instanceName, onError }
+    const options = {
+      namesrvAddr: cluster.nameServerAddress,
+      consumerGroup: 'billing',
+      instanceName,
+      onError: allow(DIFFERENT_SUBSCRIPTIONS, /still has the lock of this queue/)
+    }
     const member = new PushConsumer(options)
     member.subscribe(topic)
     member.eachMessage(({ body }) => void received.add(`${instanceName} ${body}`), { orderly: true })
@@ -91,7 +98,7 @@ test('Admin leaves a name server that is cut off from the cluster', async () => 
   await using cluster = await startCluster()
   let nameServer: string | undefined
   const rpcHook = { doBeforeRequest: (address: string) => void (nameServer ??= address), doAfterResponse() {} }
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, rpcHook, onError })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, rpcHook })
   await admin.start()
   await admin.topics.create(topic)
   await using producer = await startProducer(cluster, PRODUCER)
@@ -109,7 +116,7 @@ test('Admin leaves a name server that is cut off from the cluster', async () => 
 
 test('dead letters are not counted as none while no replica has a role', async () => {
   await using cluster = await startCluster()
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   assert.equal(await admin.messages.countDeadLetters('workers'), 0)
   await Promise.all(cluster.nodes.map(node => node.stop()))

@@ -4,12 +4,14 @@ import { once } from 'node:events'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Cluster, MessageQueue, startCluster, startServer } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer } from '../../support/clients/clients.js'
 import { StaleClient, sendFields } from '../../support/clients/stale-client.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const FORWARD_FOR_CLIENT = 21_020
-const onError = (): void => undefined
 const logOffsetOf = ({ extFields }: { extFields: Readonly<Record<string, string>> }) =>
   String(Number.parseInt(extFields['msgId']!.slice(-16), 16))
 
@@ -23,7 +25,7 @@ describe('a node of a cluster that is not the master', () => {
 
   before(async () => {
     cluster = await startCluster()
-    admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
   })
   after(() => admin.shutdown().then(() => cluster.shutdown()))

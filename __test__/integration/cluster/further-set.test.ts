@@ -1,12 +1,15 @@
 /** Three more nodes join a secured cluster as further brokers. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { Cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { SECURED, env } from '../../support/servers/secured-site.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const topic = 'Orders'
 const DECLARATION = {
@@ -18,7 +21,7 @@ const DECLARATION = {
 it('a further set of nodes takes its share under load, through the addresses that clients have', async () => {
   await using first = await (await Site.plan(SECURED)).start()
   await first.admin.apply(DECLARATION)
-  const client = { credentials: keyOf('shop'), pollNameServerInterval: 200, onError: () => undefined }
+  const client = { credentials: keyOf('shop'), pollNameServerInterval: 200 }
   await using producer = await startProducer(first, { ...client, sendMsgTimeout: 30_000 })
   await using consumer = await TestConsumer.start(first, { ...client, topic })
   const sent: string[] = []

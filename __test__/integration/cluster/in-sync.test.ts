@@ -3,9 +3,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const IN_SYNC = '200 in sync\n'
 
@@ -30,7 +33,7 @@ describe('/in-sync', () => {
       network.close()
       directory[Symbol.dispose]()
     })
-    await using admin = new Admin({ namesrvAddr: network.nameServerAddress, onError: () => undefined })
+    await using admin = new Admin({ namesrvAddr: network.nameServerAddress })
     await admin.start()
     await until('all are in sync', () => areInSync(servers))
     await untilMastersAreSpread(admin)

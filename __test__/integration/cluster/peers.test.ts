@@ -7,12 +7,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, type ServerOptions } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { type Cli, cli, spawnCli } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
-const onError = (): void => undefined
 const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
 const WAIT = { timeoutMs: 60_000 }
 
@@ -56,7 +58,7 @@ class Machines {
   }
 
   async admin(...machines: number[]): Promise<Admin> {
-    const admin = new Admin({ namesrvAddr: machines.map(this.address).join(';'), onError })
+    const admin = new Admin({ namesrvAddr: machines.map(this.address).join(';') })
     await admin.start()
     return admin
   }
@@ -69,7 +71,7 @@ class Machines {
   /** Sends until it is disposed of. No send may fail. */
   async send(...machines: number[]): Promise<AsyncDisposable> {
     const nameServerAddress = machines.map(this.address).join(';')
-    const producer = await startProducer({ nameServerAddress }, { sendMsgTimeout: 30_000, onError })
+    const producer = await startProducer({ nameServerAddress }, { sendMsgTimeout: 30_000 })
     const sendOne = async (): Promise<void> => {
       const body = String(this.#acknowledged.length)
       assert.equal((await producer.send({ topic, body })).sendStatus, 'SEND_OK')
@@ -243,7 +245,7 @@ describe('changing the peers', { concurrency: 2 }, () => {
     await machines.start([0], all, { ackAloneUntilFirstCopy: false })
     await using admin = await machines.admin(0)
     const untilRefused = async (): Promise<void> => {
-      await using producer = await startProducer({ nameServerAddress: machines.address(0) }, { onError })
+      await using producer = await startProducer({ nameServerAddress: machines.address(0) })
       const send = (): Promise<unknown> => producer.send({ topic, body: 'alone' }, { timeoutMs: 500 })
       await until('a send is refused', () => assert.rejects(send, /minInSyncReplicas=2/).then(() => true), WAIT)
     }
@@ -363,7 +365,7 @@ describe('changing the peers', { concurrency: 2 }, () => {
 
     // The lost nodes turn up, and elect a master of their own. Their peers include the survivor.
     await machines.start([1, 2, 3], [0, 1, 2, 3])
-    await using lost = await startProducer({ nameServerAddress: machines.address(1) }, { onError })
+    await using lost = await startProducer({ nameServerAddress: machines.address(1) })
     await until('the lost nodes have a master', () => lost.send({ topic, body: 'astray' }), WAIT)
     const routed = (await admin.brokers.list()).flatMap(each => [...each.brokerAddrs.values()])
     assert.deepEqual(routed.toSorted(), [0, 4, 5, 6].map(machines.broker).toSorted())

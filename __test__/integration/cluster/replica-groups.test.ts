@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it, test } from 'node:test'
 import { Admin, type Cluster, MessageQueue, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { handOverWhenInSync } from '../../support/servers/masters.js'
@@ -16,7 +17,8 @@ import {
 } from '../../support/servers/replica-groups.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
+allowInFile(OUTAGE)
+
 const on = (broker: string): { brokers: string[] } => ({ brokers: [broker] })
 
 describe('a cluster of three replica groups', () => {
@@ -24,7 +26,7 @@ describe('a cluster of three replica groups', () => {
   let admin: Admin
   before(async () => {
     cluster = await startCluster({ replicaGroups: 3 })
-    admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
   })
   after(async () => {
@@ -114,7 +116,7 @@ describe('a cluster of three replica groups', () => {
   it('lets an admin client read, and a producer list all queues, while a master is handed over', async () => {
     await admin.topics.create('Moving')
     const queue = new MessageQueue('Moving', 'broker-c', 0)
-    await using producer = await startProducer(cluster, { onError })
+    await using producer = await startProducer(cluster)
     const queues = await producer.fetchPublishMessageQueues('Moving')
     const finished = new AbortController()
     const move = async (): Promise<void> => {
@@ -134,8 +136,8 @@ describe('a cluster of three replica groups', () => {
 
   it('moves a master back after a failure, but not after a hand-over', async () => {
     await admin.topics.create('Orders')
-    await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
-    await using consumer = await TestConsumer.start(cluster, { topic: 'Orders', onError })
+    await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000 })
+    await using consumer = await TestConsumer.start(cluster, { topic: 'Orders' })
     await admin.replicas.handOver('broker-b', { to: cluster.nodes[2]!.brokerAddresses[1] })
     await cluster.nodes[0]!.stop()
     await cluster.ready()

@@ -3,20 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Admin, type Cluster, startCluster } from '../../../ts/index.js'
+import { startCluster } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { numbered, startProducer } from '../../support/clients/clients.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
+import { numbered, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { bodiesOf, createTopic, sendNamed } from '../../support/servers/retention.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
-
-async function startAdmin(cluster: Cluster): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, mqClientApiTimeout: 30_000, onError })
-  await admin.start()
-  return admin
-}
+allowInFile(OUTAGE)
 
 /** `Admin` asks only masters for this. */
 async function minOffset(address: string, topic: string): Promise<number> {
@@ -27,8 +22,8 @@ async function minOffset(address: string, topic: string): Promise<number> {
 describe('retention in several replica groups', () => {
   it('expires and purges on every replica of every group, also on one that was down, and a failover keeps that', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
-    await using admin = await startAdmin(cluster)
-    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 60_000 })
+    await using admin = await startAdmin(cluster, { mqClientApiTimeout: 30_000 })
+    await using producer = await startProducer(cluster, { sendMsgTimeout: 60_000 })
     for (const topic of ['Short', 'Purged']) {
       await createTopic(admin, topic)
       await until('both groups have it', async () => (await admin.topics.stats(topic)).queues.length === 2)

@@ -4,16 +4,19 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { type Cli, cli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
 
 async function send(site: Site, texts: readonly string[]): Promise<void> {
-  await using producer = await startProducer(site, { sendMsgTimeout: 20_000, onError: () => undefined })
+  await using producer = await startProducer(site, { sendMsgTimeout: 20_000 })
   await sendTexts(producer, topic, texts)
 }
 

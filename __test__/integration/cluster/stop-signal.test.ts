@@ -1,12 +1,15 @@
 /** A node of a cluster hands over by itself when a signal stops it. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import type { Cli } from '../../support/cli.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
 import type { NodeProcess } from '../../support/servers/node-process.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Orders'
 const root = keyOf('root')

@@ -1,10 +1,11 @@
 /** One machine's clock is wrong: on a slave, on the master of a cluster, and on a single broker. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Admin, Broker, VirtualClock, startServer } from '../../../ts/index.js'
+import { Broker, VirtualClock, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
-import { startProducer } from '../../support/clients/clients.js'
+import { startAdmin, startProducer } from '../../support/clients/clients.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
@@ -13,13 +14,7 @@ import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 import { giveClocks, setAhead, skip } from '../helpers/wall-clocks.js'
 
-const onError = (): void => undefined
-
-async function startAdmin(namesrvAddr: string): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr, onError })
-  await admin.start()
-  return admin
-}
+allowInFile(OUTAGE)
 
 async function untilDoctorSays(site: Site, finding: RegExp): Promise<void> {
   await until(`doctor says ${finding}`, async () => {
@@ -37,8 +32,8 @@ describe('a wrong clock', () => {
       clock,
       config: { brokerRole: 'ASYNC_MASTER', haListenPort: await freePort() }
     })
-    await using admin = await startAdmin(master.nameServerAddress)
-    await using producer = await startProducer(master, { onError })
+    await using admin = await startAdmin(master)
+    await using producer = await startProducer(master)
     await createTopic(admin, 'Hour', HOUR_MS)
     await createTopic(admin, 'Day', DAY_MS)
     for (const topic of ['Hour', 'Day']) await sendNamed(producer, topic, ['a'])
@@ -71,8 +66,8 @@ describe('a wrong clock', () => {
     for (const days of [30, 0]) {
       const clock = new VirtualClock(startMs + days * DAY_MS)
       await using server = await startServer({ clock, dataDir: directory.path })
-      await using admin = await startAdmin(server.nameServerAddress)
-      await using producer = await startProducer(server, { onError })
+      await using admin = await startAdmin(server)
+      await using producer = await startProducer(server)
       if (days > 0) for (const topic of ['Jobs', 'Orders']) await createTopic(admin, topic)
       await admin.schedules.set('tick', tick)
       await sendNamed(producer, 'Orders', ['old'])
@@ -92,7 +87,7 @@ describe('a wrong clock', () => {
     await using site = await Site.plan()
     giveClocks(site, [0, 0, 0])
     const { admin, nameServerAddress } = await site.start()
-    await using producer = await startProducer({ nameServerAddress }, { onError, sendMsgTimeout: 20_000 })
+    await using producer = await startProducer({ nameServerAddress }, { sendMsgTimeout: 20_000 })
     await createTopic(admin, 'Audit', HOUR_MS)
     await sendNamed(producer, 'Audit', ['a'])
 

@@ -5,6 +5,7 @@ import { type Browser, type Page, chromium } from 'playwright-core'
 import type { Console } from '../../../ts/console/console.js'
 import type { Overview } from '../../../ts/console/types.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { ask, startConsole } from '../../support/checks/console.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
@@ -36,10 +37,10 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
       topic: TOPIC,
       consumerGroup: GROUP,
       maxReconsumeTimes: 0,
-      onError: () => undefined,
       listener: ([message]) => {
         if (isRefused) throw String(message!.body) === TRAP ? new TypeError(TRAP) : new Error('the database is down')
-      }
+      },
+      onError: allow(LISTENER_FAILURE)
     })
     trapId = (
       await producer.send({

@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import type { Console } from '../../../ts/console/console.js'
 import type { GroupPage, SearchStep, TopicDetails } from '../../../ts/console/types.js'
 import { Admin, LiteTopicConsumer, type Server, startServer } from '../../../ts/index.js'
+import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { ask, describeConsole, startConsole, tokenOf } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
 import { sendTexts, startProducer } from '../../support/clients/clients.js'
@@ -11,6 +12,8 @@ import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 import { writeManyNames } from '../helpers/many-names.js'
+
+allowInFile(NOT_FOUND)
 
 const SYSTEM_BUSY = 2
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, type MessageInit, type Server, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 import { RetryClock } from '../helpers/retry-clock.js'
@@ -16,12 +17,12 @@ async function pausesOf(server: Server, backoffs: number[], expected: number[], 
     topic: 'Jobs',
     retry: { attempts: backoffs.length + 1, backoff: attempt => backoffs[attempt - 1] ?? 0 },
     rpcHook: retries.rpcHook,
-    onError: () => undefined,
     listener: ([message]) => {
       if (message!.tags !== 'bad') return
       storedMs.push(message!.storeTimestamp)
       throw new Error('no')
-    }
+    },
+    onError: allow(LISTENER_FAILURE)
   })
   await producer.send({ topic: 'Jobs', tags: 'bad', body: 'x', ...more })
   if (more.delayMs !== undefined) server.clock.advance(more.delayMs + 200)
@@ -68,8 +69,8 @@ describe('a back-off in pull mode', () => {
     await using _ = await TestConsumer.start(server, {
       topic: 'Jobs',
       retry: { backoff: 86_400_000 },
-      onError: () => undefined,
-      listener: () => Promise.reject(new Error('no'))
+      listener: () => Promise.reject(new Error('no')),
+      onError: allow(LISTENER_FAILURE)
     })
     const { nextAttemptAt } = await until('it waits for its retry', async () => {
       const [status] = await admin.messages.status('Jobs', { id: msgId }, { group: 'consumers' })

@@ -1,9 +1,12 @@
 /** Groups of all kinds of consumers, in processes of their own, while everything around them changes. */
 import { it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { consumeThroughChanges } from '../../support/checks/changing-group.js'
 import { MemberProcess } from '../../support/clients/member-process.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { NativeNameServer, NativeServer } from '../../support/servers/native-server.js'
+
+allowInFile(OUTAGE)
 
 const member = async (): Promise<MemberProcess> => MemberProcess.native()
 

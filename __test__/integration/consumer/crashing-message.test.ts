@@ -4,11 +4,14 @@ import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MessageExt, Producer, PushConsumerInit } from '../../../ts/index.js'
 import { Admin, PushConsumer } from '../../../ts/index.js'
+import { KILLED, LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { gateway, numbered, startProducer } from '../../support/clients/clients.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import { topicWith } from '../../support/clients/pulling.js'
 import { type LinkedServer, startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const GOOD = numbered('good', 20)
 
@@ -41,7 +44,8 @@ describe('with retry.attempts', { concurrency: true }, () => {
 
   async function live(topic: string, handler: Handler, own: Partial<PushConsumerInit> = {}, orderly = false) {
     const [registry, end] = [new KillableRegistry(), gateway()]
-    const common = { namesrvAddr: server.direct.nameServerAddress, onError: () => undefined, retry: { attempts: 3 } }
+    const onError = allow(KILLED, LISTENER_FAILURE, /ended without finishing this message/, /listener did not finish/)
+    const common = { namesrvAddr: server.direct.nameServerAddress, retry: { attempts: 3 }, onError }
     const consumer = new PushConsumer({ ...common, consumerGroup: topic, instanceName: topic, ...own }, registry)
     const life: Life = { consumer, ended: end.passed, kill: () => registry.kill(consumer).then(end.open) }
     const listener = async ({ body }: MessageExt, { signal }: { signal: AbortSignal }): Promise<void> =>

@@ -19,6 +19,7 @@ import {
   jsonSerializer,
   startServer
 } from '../../../ts/index.js'
+import { LISTENER_FAILURE, UNACKNOWLEDGED, UNREADABLE_BODY, allow } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
@@ -45,7 +46,7 @@ describe('a defined topic', () => {
   })
 
   function member(consumerGroup: string) {
-    return { namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', onError() {} } as const
+    return { namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
   }
 
   /** A topic with a message of each tag, one of a newer sender, one without a tag, and one that its schema rejects. */
@@ -83,7 +84,12 @@ describe('a defined topic', () => {
 
     it(`reaches the handler of each tag, also as a retry, and any other tag is a dead letter: ${kind}`, async () => {
       const Orders = await filled(`Complete-${kind}`)
-      await using consumer = new PushConsumer({ ...member(kind), consumeMode, retry: { backoff: 100 } })
+      await using consumer = new PushConsumer({
+        ...member(kind),
+        consumeMode,
+        retry: { backoff: 100 },
+        onError: allow(LISTENER_FAILURE, UNREADABLE_BODY)
+      })
       const seen = new Set<unknown>()
       const handlers = {
         paid({ value, reconsumeTimes }: { value: { total: number }; reconsumeTimes: number }) {
@@ -108,7 +114,8 @@ describe('a defined topic', () => {
       await using consumer = new PushConsumer({
         ...member(`fallback-${kind}`),
         consumeMode,
-        deserializer: jsonSerializer()
+        deserializer: jsonSerializer(),
+        onError: allow(UNREADABLE_BODY)
       })
       const seen = new Map<unknown, unknown>()
       const other = (message: MessageExt & { value: unknown }) =>
@@ -131,7 +138,11 @@ describe('a defined topic', () => {
   it('keeps a retry from a handler that is typed for another tag, and makes it a dead letter', async () => {
     const Orders = defineTopic('Redeployed', SCHEMAS)
     await producer.send({ topic: Orders, ...paid })
-    const options = { ...member('redeployed'), retry: { attempts: 2, backoff: 100 } }
+    const options = {
+      ...member('redeployed'),
+      retry: { attempts: 2, backoff: 100 },
+      onError: allow(LISTENER_FAILURE, /has no handler for the tag paid/)
+    }
     {
       await using old = new PushConsumer(options)
       let hasFailed = false
@@ -158,7 +169,12 @@ describe('a defined topic', () => {
   it('matches its dead letters, also under a namespace', async () => {
     const Orders = defineTopic('Dying', SCHEMAS)
     await producer.send({ topic: 'team%Dying', tags: 'paid', body: JSON.stringify(paid.body) })
-    await using consumer = new PushConsumer({ ...member('dying'), namespace: 'team', retry: { attempts: 1 } })
+    await using consumer = new PushConsumer({
+      ...member('dying'),
+      namespace: 'team',
+      retry: { attempts: 1 },
+      onError: allow(LISTENER_FAILURE)
+    })
     consumer.subscribe(Orders, '*', () => assert.fail())
     await consumer.start()
     const dead = (await first('%DLQ%team%dying', 1))[0]!
@@ -224,7 +240,8 @@ describe('a defined topic', () => {
   for (const kind of ['subscribe', 'assign', 'simple'] as const) {
     it(`is parsed for a loop, which gets no unreadable message: ${kind}`, async () => {
       const Orders = await filled(`Loop-${kind}`)
-      await using consumer = kind === 'simple' ? new SimpleConsumer(member(kind)) : new LitePullConsumer(member(kind))
+      const options = { ...member(kind), onError: allow(UNREADABLE_BODY, UNACKNOWLEDGED) }
+      await using consumer = kind === 'simple' ? new SimpleConsumer(options) : new LitePullConsumer(options)
       const assigning = kind === 'assign' && consumer instanceof LitePullConsumer ? consumer : undefined
       if (assigning !== undefined) assigning.setSubExpressionForAssign(Orders, '*')
       else if (consumer instanceof SimpleConsumer) consumer.subscribe(Orders)
@@ -308,7 +325,7 @@ describe('a defined topic', () => {
     )
     await producer.send({ topic: Orders, ...paid })
     await producer.send({ topic: 'Unusable', body: '"text"' })
-    await using consumer = new PushConsumer(member('copied'))
+    await using consumer = new PushConsumer({ ...member('copied'), onError: allow(UNREADABLE_BODY) })
     const value = new Promise(resolve => consumer.subscribe(Orders, 'paid', message => resolve(message.value)))
     const delivered = new Promise<{ value: unknown }>(resolve => consumer.subscribe(Unusable, '*', resolve))
     await consumer.start()

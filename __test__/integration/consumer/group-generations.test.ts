@@ -3,12 +3,15 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue, startCluster } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, numbered, sendTexts } from '../../support/clients/clients.js'
 import { newPullConsumer, poll, startPullConsumer } from '../../support/clients/pulling.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { QUIET, portOf, setUp } from '../../support/servers/group-setup.js'
+import { FROM_FIRST, portOf, setUp } from '../../support/servers/group-setup.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const QUEUE = { consumerGroup: 'g', topic: 'T', queueId: '0' }
 
@@ -135,7 +138,7 @@ describe('a member whose queue was taken', { concurrency: true }, () => {
   it('is none where the application assigns the queues', async () => {
     await using broker = await withMessages()
     const generation = await broker.take()
-    await using consumer = newPullConsumer(broker.server, 'T', { ...QUIET, consumerGroup: 'g' })
+    await using consumer = newPullConsumer(broker.server, 'T', { ...FROM_FIRST, consumerGroup: 'g' })
     consumer.assign(await broker.producer.fetchPublishMessageQueues('T'))
     await consumer.start()
     await poll(consumer, 10)

@@ -4,12 +4,15 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue, SimpleConsumer, startServer } from '../../../ts/index.js'
+import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer } from '../../support/clients/clients.js'
 import { GrpcClient } from '../../support/clients/grpc.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { QUIET, next, setUp } from '../../support/servers/group-setup.js'
+import { FROM_FIRST, next, setUp } from '../../support/servers/group-setup.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
+
+allowInFile(NOT_FOUND)
 
 const WAIT = { longPollingTimeout: { seconds: 15 } }
 
@@ -18,7 +21,7 @@ describe('a retry topic that two groups share by name', { concurrency: true }, (
     it(`gives a ${consumeMode} group of that name only its own retries`, async () => {
       await using setup = await setUp(['orders', 'refunds'])
       await setup.leavePopRetry('billing', 'orders', 'order')
-      const options = { ...QUIET, consumeMode, consumerGroup: 'billing_orders', topic: 'refunds' }
+      const options = { ...FROM_FIRST, consumeMode, consumerGroup: 'billing_orders', topic: 'refunds' }
       await using other = await TestConsumer.start(setup.server, options)
       await setup.producer.send({ topic: '%RETRY%billing_orders', body: 'own' })
       await other.untilReceived(1)
@@ -76,7 +79,7 @@ describe('a deletion', { concurrency: true }, () => {
     using directory = new TemporaryDirectory()
     {
       await using setup = await setUp(['Gone'], { dataDir: directory.path })
-      await using member = await TestConsumer.start(setup.server, { ...QUIET, topic: 'Gone' })
+      await using member = await TestConsumer.start(setup.server, { ...FROM_FIRST, topic: 'Gone' })
       await setup.producer.send({ topic: 'Gone', body: 'a' })
       await member.untilReceived(1)
       await setup.admin.topics.delete('Gone')
@@ -135,7 +138,7 @@ it('retries have the permissions of their group and of their topic', async () =>
   await admin.topics.create('Payroll')
   await admin.messages.publish({ topic: 'Payroll', body: 'salary' })
   {
-    await using hr = new SimpleConsumer({ namesrvAddr, credentials: root!, consumerGroup: 'hr', ...QUIET })
+    await using hr = new SimpleConsumer({ namesrvAddr, credentials: root!, consumerGroup: 'hr', ...FROM_FIRST })
     hr.subscribe('Payroll')
     await hr.start()
     await hr.nack(await next(hr), { delayMs: 0 })

@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { examineGroup } from '../../../ts/doctor/group.js'
 import type { Producer, QueueHealth, Server } from '../../../ts/index.js'
 import { Admin, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import type { ConsumerOptions } from '../../support/clients/clients.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
@@ -29,7 +30,7 @@ describe('a consumer that makes no progress', { concurrency: true }, () => {
   async function start(topic: string, options: Omit<ConsumerOptions, 'topic'>): Promise<TestConsumer> {
     await admin.topics.create(topic, { readQueueNums: 2, writeQueueNums: 2 })
     await sendTexts(producer, topic, numbered('job', 8))
-    return TestConsumer.start(server, { topic, consumerGroup: topic, onError() {}, ...options })
+    return TestConsumer.start(server, { topic, consumerGroup: topic, onError: allow(LISTENER_FAILURE), ...options })
   }
 
   const findings = async (group: string) =>

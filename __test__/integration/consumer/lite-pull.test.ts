@@ -10,6 +10,7 @@ import {
   type StoredOffset,
   startServer
 } from '../../../ts/index.js'
+import { NOT_FOUND, RECREATED_TOPIC, UNACKNOWLEDGED, allow } from '../../support/background-errors.js'
 import { numbered, startProducer } from '../../support/clients/clients.js'
 import {
   LONG_MS,
@@ -297,7 +298,10 @@ describe('a pull consumer', () => {
     await topicWith(producer, topic, 1, numbered('m', 5))
     // A broker that does not answer the pull that waits would let the test fail.
     const pulls = { brokerSuspendMaxTimeMillis: 120_000, consumerTimeoutMillisWhenSuspend: 120_000 }
-    await using consumer = await startPullConsumer(server, topic, pulls)
+    await using consumer = await startPullConsumer(server, topic, {
+      ...pulls,
+      onError: allow(UNACKNOWLEDGED, NOT_FOUND, RECREATED_TOPIC)
+    })
     await poll(consumer, 5)
     const [brokerPort, nameServerPort] = [server.brokerAddress, server.nameServerAddress].map(portOf)
     await deleteTopic(brokerPort!, nameServerPort!, topic)

@@ -6,11 +6,14 @@ import type { MessageExt, PushConsumerInit, Server } from '../../../ts/index.js'
 import { PushConsumer, startServer } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { KILLED, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { gateway, startProducer } from '../../support/clients/clients.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import { topicWith } from '../../support/clients/pulling.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const TOPIC = 'Orders'
 const GROUP = 'billing'
@@ -25,7 +28,7 @@ async function startOrderly(
   listener: (message: MessageExt) => unknown,
   { registry = new KillableRegistry(), ...options }: Partial<PushConsumerInit> & { registry?: ClientRegistry } = {}
 ): Promise<PushConsumer> {
-  const common = { namesrvAddr: server.nameServerAddress, consumerGroup: GROUP, onError: () => undefined }
+  const common = { namesrvAddr: server.nameServerAddress, consumerGroup: GROUP }
   const consumer = new PushConsumer({ ...common, instanceName, ...options }, registry)
   consumer.subscribe(TOPIC, '*', async message => void (await listener(message)), { orderly: true })
   await consumer.start()
@@ -72,7 +75,10 @@ describe('a member', { concurrency: true }, () => {
     await topicWith(producer, TOPIC, 1, ['first'])
     const got = new Set<string>()
     const registry = new KillableRegistry()
-    const killed = await startOrderly(server, 'killed', ({ body }) => got.add(`killed ${body}`), { registry })
+    const killed = await startOrderly(server, 'killed', ({ body }) => got.add(`killed ${body}`), {
+      registry,
+      onError: allow(KILLED)
+    })
     await until('the first member reads', () => got.size > 0)
     await registry.kill(killed)
     await using consumer = await startOrderly(server, 'next', ({ body }) => got.add(`next ${body}`))
@@ -116,7 +122,10 @@ describe('a member', { concurrency: true }, () => {
     await using producer = await startProducer(server)
     await topicWith(producer, TOPIC, 1, [])
     const allocateMessageQueueStrategy = { name: 'broken', allocate: () => assert.fail('no share') }
-    await using consumer = await startOrderly(server, 'lost', () => undefined, { allocateMessageQueueStrategy })
+    await using consumer = await startOrderly(server, 'lost', () => undefined, {
+      allocateMessageQueueStrategy,
+      onError: allow(/no share/)
+    })
     await until('it says why', async () => (await consumer.health()).rebalanceError?.message === 'no share')
     assert.equal((await consumer.health()).healthy, false)
   })

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import type { MessageExt, MessageListenerOrderly, OrderlyOptions, PushConsumerInit, Server } from '../../../ts/index.js'
 import { PushConsumer, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { until } from '../../support/until.js'
@@ -90,7 +91,7 @@ describe('an orderly consumer', () => {
       seen.push(text)
       if (text === 'bad') throw new Error('not today')
     }
-    const options = { maxReconsumeTimes: 2, suspendCurrentQueueTimeMillis: 10, onError: () => undefined }
+    const options = { maxReconsumeTimes: 2, suspendCurrentQueueTimeMillis: 10, onError: allow(LISTENER_FAILURE) }
     await using consumer = await startOrderly(server, topic, listener, options)
     await until('the good one is consumed', () => seen.includes('good'), FAST)
     assert.deepEqual(seen, ['bad', 'bad', 'bad', 'good'])

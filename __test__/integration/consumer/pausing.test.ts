@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { MessageExt, PushConsumerOptions, Server } from '../../../ts/index.js'
 import { LiteTopicConsumer, PushConsumer, startServer } from '../../../ts/index.js'
 import { threadHandler } from '../../../ts/threads/threads.js'
+import { ACCESS_DENIED, LISTENER_FAILURE, NOT_FOUND, allow } from '../../support/background-errors.js'
 import { numbers, setUp } from '../../support/checks/lite-topics.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
@@ -57,7 +58,13 @@ async function backlog(way: Way, count = COUNT) {
   }
   await send(numbers(count))
   function consumer(handler: Handler, more: Pick<Options, 'retry' | 'consumeThreadMax'> = {}) {
-    const common = { namesrvAddr, consumerGroup, consumeThreadMax: WORKERS, onError: () => undefined, ...more }
+    const common = {
+      namesrvAddr,
+      consumerGroup,
+      consumeThreadMax: WORKERS,
+      onError: allow(LISTENER_FAILURE, ACCESS_DENIED, NOT_FOUND),
+      ...more
+    }
     if (way.isLite) {
       const lite = new LiteTopicConsumer({ ...common, topic })
       lite.eachMessage(handler)

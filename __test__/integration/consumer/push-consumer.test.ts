@@ -12,8 +12,11 @@ import {
   allocateMessageQueueByConfig,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 describe('a push consumer', () => {
   let server: Server
@@ -225,7 +228,7 @@ describe('a push consumer', () => {
     await producer.createTopic('TBW102', topic, 1)
     await sendTexts(producer, topic, ['1', '2', '3'])
     const stuck = gateway()
-    const options = { topic, consumerGroup: topic, consumeThreadMax: 1, onError: () => undefined }
+    const options = { topic, consumerGroup: topic, consumeThreadMax: 1 }
     await using consumer = await TestConsumer.start(own, { ...options, listener: () => stuck.passed })
     consumer.consumer.subscribe('NotThere')
     const queueOf = ({ queues }: ConsumerHealth) => queues.find(({ messageQueue }) => messageQueue.topic === topic)

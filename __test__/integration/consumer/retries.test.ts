@@ -10,6 +10,7 @@ import {
   jsonSerializer,
   startServer
 } from '../../../ts/index.js'
+import { LISTENER_FAILURE, UNACKNOWLEDGED, UNREADABLE_BODY, allow } from '../../support/background-errors.js'
 import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { LONG_MS, startPullConsumer, topicWith } from '../../support/clients/pulling.js'
 import { until } from '../../support/until.js'
@@ -55,7 +56,8 @@ describe('a message that the listener fails at', () => {
       listener: ([message]) => {
         storedMs.push(message!.storeTimestamp)
         throw new Error('no')
-      }
+      },
+      onError: allow(LISTENER_FAILURE)
     })
     await retries.pass(server, [25, 50], () => storedMs.length)
     const pauses = storedMs.slice(1).map((ms, index) => Math.floor((ms - storedMs[index]!) / 1_000))
@@ -76,8 +78,8 @@ describe('a message that the listener fails at', () => {
       namesrvAddr: server.nameServerAddress,
       consumerGroup: 'orderly',
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-      onError: () => undefined,
-      retry: { attempts: 3, backoff: 10 }
+      retry: { attempts: 3, backoff: 10 },
+      onError: allow(LISTENER_FAILURE)
     })
     consumer.subscribe('InOrder')
     consumer.eachMessage(
@@ -179,7 +181,7 @@ describe('a consumer with a deserializer', () => {
       consumerGroup: 'typed',
       deserializer: orderSchema,
       autoCommit: false,
-      onError: () => undefined
+      onError: allow(UNREADABLE_BODY, UNACKNOWLEDGED)
     })
     consumer.subscribe('Orders')
     await consumer.start()
@@ -196,7 +198,8 @@ describe('a consumer with a deserializer', () => {
     await sendTexts(producer, 'Orders', ['{"id":1}'])
     await using consumer = await startPullConsumer(server, 'Orders', {
       deserializer: { '~standard': { version: 1, vendor: 'test', validate: async value => ({ value }) } },
-      whenUnreadable: 'skip'
+      whenUnreadable: 'skip',
+      onError: allow(UNREADABLE_BODY, UNACKNOWLEDGED)
     })
     const [message] = await consumer.poll(LONG_MS)
     assert.throws(() => Reflect.get(message!, 'value'), /the test schema returned a promise/)
@@ -215,7 +218,7 @@ describe('a consumer with a deserializer', () => {
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
         deserializer: jsonSerializer<Order>(),
         whenUnreadable,
-        onError: () => undefined
+        onError: allow(UNREADABLE_BODY)
       })
       consumer.subscribe('Mixed')
       consumer.eachMessage(message => {

@@ -18,6 +18,7 @@ import {
   compressBody,
   startServer
 } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
@@ -184,7 +185,7 @@ describe('a push consumer', () => {
   })
 
   it('goes on with the other queues while a failing message takes its whole limit', async () => {
-    await using consumer = consumerOf('stuck', { pullThresholdSizeForTopic: 1, onError: () => undefined })
+    await using consumer = consumerOf('stuck', { pullThresholdSizeForTopic: 1, onError: allow(LISTENER_FAILURE) })
     let count = 0
     const handle = ({ queueId }: MessageExt): void => {
       if (queueId === 0) throw new Error('stuck')

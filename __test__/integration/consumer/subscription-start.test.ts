@@ -3,12 +3,15 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { MessageExt, MessageQueue, Producer, PushConsumerInit, Server } from '../../../ts/index.js'
 import { Admin, LitePullConsumer, PushConsumer, SimpleConsumer, startServer } from '../../../ts/index.js'
+import { EXPIRED, KILLED, OUTAGE, UNACKNOWLEDGED, allow, allowInFile } from '../../support/background-errors.js'
 import { numbered, startProducer } from '../../support/clients/clients.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import { topicWith } from '../../support/clients/pulling.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { type LinkedServer, startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, UNACKNOWLEDGED, KILLED)
 
 const SENT = numbered('new', 8)
 
@@ -104,8 +107,7 @@ describe('a new group gets what is sent', { concurrency: 4 }, () => {
     namesrvAddr: server.nameServerAddress,
     consumerGroup: topic,
     instanceName: topic,
-    localOffsetStoreDir: directory.path,
-    onError: () => undefined
+    localOffsetStoreDir: directory.path
   })
 
   for (const [name, create] of Object.entries(KINDS)) {
@@ -168,7 +170,8 @@ describe('a new group gets what is sent', { concurrency: 4 }, () => {
     const topic = 'Empty'
     const queues = await topicWith(producer, topic, 4, [])
     const registry = new KillableRegistry()
-    const [first, second] = [push({})(optionsOf(topic), registry), push({})(optionsOf(topic), new KillableRegistry())]
+    const first = push({})(optionsOf(topic), registry)
+    const second = push({ onError: allow(EXPIRED) })(optionsOf(topic), new KillableRegistry())
     t.after(() => second.consumer.shutdown())
     for (const subject of [first, second]) subject.subscribe(topic, queues)
     await first.consumer.start()

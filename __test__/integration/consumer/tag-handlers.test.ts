@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { z } from 'zod'
 import type { MessageExt, Server, TypedMessage } from '../../../ts/index.js'
 import { Admin, PushConsumer, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, UNREADABLE_BODY, allow } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -32,7 +33,7 @@ describe('handlers by tag, and schemas of subscriptions', () => {
         consumeMode: kind === 'POP' ? 'POP' : 'PULL',
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
         retry: { backoff: 100 },
-        onError() {}
+        onError: allow(LISTENER_FAILURE, UNREADABLE_BODY)
       })
       const seen: string[] = []
       const handlers = {

@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import type { Server } from '../../../ts/index.js'
 import { Admin, LitePullConsumer, MessageQueue, PushConsumer, startServer } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
+import '../../support/background-errors.js'
 import { until } from '../../support/until.js'
 import { sendEntries } from '../helpers/entries.js'
 

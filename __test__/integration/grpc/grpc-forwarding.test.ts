@@ -3,10 +3,13 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, type Server, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { type Decoded, GrpcClient, message } from '../../support/clients/grpc.js'
 import { freePort } from '../../support/ports.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const handleOf = (received: Decoded): string => received.systemProperties.receiptHandle
 const at = (topic: string, name: string) => ({ messageQueue: { topic: { name: topic }, broker: { name } } })
@@ -162,7 +165,7 @@ describe('the gRPC port of one of two brokers', () => {
 
 it('the gRPC port of a node fails no call while the role moves, and keeps a message in flight', async () => {
   await using cluster = await startCluster({ grpcPort: 0 })
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError: () => undefined })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   const first = await cluster.master()
   const [second, third] = cluster.nodes.filter(node => node !== first)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
+import '../../support/background-errors.js'
 import { type Decoded, GrpcClient, message } from '../../support/clients/grpc.js'
 import { LITE_PARENT, createLiteGroup } from '../../support/clients/lite.js'
 

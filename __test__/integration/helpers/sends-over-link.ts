@@ -118,7 +118,7 @@ export async function sendOverLink(way: Way, { shape, bytes, disturb }: Conditio
   await admin.start()
   const topic = way.producer?.namespace ? `${way.producer.namespace}%${TOPIC}` : TOPIC
   await admin.topics.create(topic, { readQueueNums: 4, writeQueueNums: 4 })
-  await using producer = await startProducer(server, { onError: () => undefined, ...way.producer })
+  await using producer = await startProducer(server, way.producer)
   const messages = createMessages(way, bytes)
 
   // One-way sends may end while their bytes are still on the link, so the transfer includes the check.

@@ -5,12 +5,13 @@ import { get } from 'node:http'
 import { describe, it } from 'node:test'
 import { EventSource } from 'eventsource'
 import { Admin, startCluster, startGateway, startServer } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { as, assertSchema, call } from '../../support/gateway.js'
 import { freePort } from '../../support/ports.js'
 import { until } from '../../support/until.js'
 
-const quiet = { onError: () => undefined }
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 /** An `EventSource`, and the data that it has got by event. */
 function listen(url: string, headers = {}) {
@@ -68,8 +69,8 @@ describe('the events of a topic', () => {
 
   it('resume through a failover and a new gateway, with each message once', async () => {
     await using cluster = await startCluster()
-    await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000, ...quiet })
-    const options = { namesrvAddr: cluster.nameServerAddress, port: await freePort(), ...quiet }
+    await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000 })
+    const options = { namesrvAddr: cluster.nameServerAddress, port: await freePort() }
     const bodies = numbered('event', 90)
     await sendTexts(producer, 'Orders', bodies.slice(0, 30))
     const first = await startGateway(options)
@@ -84,7 +85,7 @@ describe('the events of a topic', () => {
   })
 
   it('keep an EventSource trying while the cluster is away or the gateway is full, and tell other callers so', async () => {
-    await using away = await startGateway({ namesrvAddr: `127.0.0.1:${await freePort()}`, maxStreams: 1, ...quiet })
+    await using away = await startGateway({ namesrvAddr: `127.0.0.1:${await freePort()}`, maxStreams: 1 })
     assert.equal((await call(away, '/v1/topics/Orders/events')).status, 503)
     using first = listen(`${away.url}/v1/topics/Orders/events`)
     using second = listen(`${away.url}/v1/topics/Orders/events`)

@@ -15,10 +15,13 @@ import {
   startGateway,
   startServer
 } from '../../../ts/index.js'
+import { ACCESS_DENIED, allowInFile } from '../../support/background-errors.js'
 import { ask } from '../../support/checks/console.js'
 import { as, assertSchema, call } from '../../support/gateway.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(ACCESS_DENIED)
 
 const MESSAGES = '/v1/topics/Orders/messages'
 

@@ -1,25 +1,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, startCluster, startGateway } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { call } from '../../support/gateway.js'
 import { type Received, worker } from '../../support/gateway-worker.js'
 import { OwnedProcess } from '../../support/owned.js'
 import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
+allowInFile(OUTAGE)
+
 const INDEX = require.resolve('../../../ts/index.js')
 const GATEWAY = `require(process.argv[1])
-  .startGateway({ namesrvAddr: process.argv[2], onError() {} })
+  .startGateway({ namesrvAddr: process.argv[2] })
   .then(({ url }) => console.log(url))`
 
 test('two gateways lose nothing acknowledged while one is killed and the master fails over', async t => {
   await using cluster = await startCluster({ replicas: 3, config: PATIENT_CLUSTER })
   const namesrvAddr = cluster.nameServerAddress
-  await using admin = new Admin({ namesrvAddr, onError })
+  await using admin = new Admin({ namesrvAddr })
   await admin.start()
   await admin.topics.create('Orders')
-  await using survivor = await startGateway({ namesrvAddr, onError })
+  await using survivor = await startGateway({ namesrvAddr })
   const lines: string[] = []
   const child = new OwnedProcess(process.execPath, ['-e', GATEWAY, INDEX, namesrvAddr], {
     onLine: line => lines.push(line)

@@ -7,6 +7,14 @@ import { examineGroup } from '../../../ts/doctor/group.js'
 import { handleOf } from '../../../ts/http/receive/handle.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { Admin, type Gateway, PushConsumer, SimpleConsumer, startGateway, startServer } from '../../../ts/index.js'
+import {
+  ACCESS_DENIED,
+  DELIVERY_LIMIT,
+  NOT_FOUND,
+  OUTAGE,
+  allow,
+  allowInFile
+} from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { FakeCluster, reply } from '../../support/fakes/fake-server.js'
 import { as, call } from '../../support/gateway.js'
@@ -15,7 +23,8 @@ import { setUp } from '../../support/servers/group-setup.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
+allowInFile(OUTAGE, NOT_FOUND, ACCESS_DENIED)
+
 const DONE = { status: 200 }
 
 async function deadLetters(admin: Admin, group: string) {
@@ -42,7 +51,7 @@ describe('receiving over HTTP', { concurrency: true }, () => {
   let other: Gateway
   before(async () => {
     setup = await setUp([])
-    const options = { namesrvAddr: setup.server.nameServerAddress, onError }
+    const options = { namesrvAddr: setup.server.nameServerAddress, onError: allow(DELIVERY_LIMIT) }
     ;[one, other] = await Promise.all([startGateway(options), startGateway(options)])
   })
   after(async () => {
@@ -215,8 +224,7 @@ describe('receiving over HTTP', { concurrency: true }, () => {
     await setup.producer.send({ topic: 'shop%Spaced', body: 'a' })
     await using gateway = await startGateway({
       namesrvAddr: setup.server.nameServerAddress,
-      namespace: 'shop',
-      onError
+      namespace: 'shop'
     })
     const { next, settle } = worker(gateway, 'Spaced', 'billing')
     const { topic, handle } = await next()
@@ -228,7 +236,7 @@ describe('receiving over HTTP', { concurrency: true }, () => {
 
   it('finishes a response at shutdown', async () => {
     await scene('Flushed', ZEROS)
-    await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress, onError })
+    await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress })
     const response = await unreadResponse(gateway, 'Flushed')
     const [, json] = await Promise.all([gateway.shutdown(), text(response)])
     assert.equal(JSON.parse(json).messages[0].body.length, ZEROS.length)
@@ -238,8 +246,7 @@ describe('receiving over HTTP', { concurrency: true }, () => {
     const { there } = await scene('Cut', ZEROS)
     await using gateway = await startGateway({
       namesrvAddr: setup.server.nameServerAddress,
-      sendMsgTimeout: 100,
-      onError
+      sendMsgTimeout: 100
     })
     ;(await unreadResponse(gateway, 'Cut')).destroy()
     const stalled = await unreadResponse(gateway, 'Cut')
@@ -267,7 +274,7 @@ describe('receiving over HTTP', { concurrency: true }, () => {
     const { here } = await scene('Shared', 'a')
     await admin.groups.create('ordered', { consumeMessageOrderly: true })
     assert.match((await worker(one, 'Shared', 'ordered').poll()).body.detail, /ordered.*keeps no order/)
-    const options = { namesrvAddr: server.nameServerAddress, onError }
+    const options = { namesrvAddr: server.nameServerAddress }
     await using pulling = new PushConsumer({ ...options, consumerGroup: 'pulling' })
     pulling.subscribe('Shared', '*', () => undefined)
     await pulling.start()
@@ -293,7 +300,7 @@ describe('receiving over HTTP', { concurrency: true }, () => {
 
   it('is busy beyond maxPolls, and ends a poll with no messages at shutdown', async () => {
     await scene('Limited')
-    await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress, maxPolls: 1, onError })
+    await using gateway = await startGateway({ namesrvAddr: setup.server.nameServerAddress, maxPolls: 1 })
     const limited = worker(gateway, 'Limited', 'Limited')
     const waiting = limited.receive()
     await setup.untilHeld('Limited', 'Limited', 1)
@@ -310,7 +317,7 @@ it('needs only Sub on topic and group, and goes by the user of each request', as
   await setup.addUser('bob', 'Allow Sub Topic:Orders')
   await admin.groups.create('billing', { retryMaxTimes: 1 })
   await using producer = await startProducer(setup.server, { credentials: keyOf('root') })
-  await using gateway = await startGateway({ namesrvAddr, onError })
+  await using gateway = await startGateway({ namesrvAddr })
   const user = (name: string, topic = 'Orders') => worker(gateway, topic, 'billing', as(name, keyOf(name).secretKey))
   const guesser = worker(gateway, 'Orders', 'billing', as('ann', 'wrong'))
   await producer.send({ topic: 'Orders', body: 'a' })
@@ -334,10 +341,10 @@ it('needs only Sub on topic and group, and goes by the user of each request', as
   )
   assert.deepEqual(await deadLetters(admin, 'billing'), [['a', 'why']])
 
-  await using second = await startGateway({ namesrvAddr, onError })
+  await using second = await startGateway({ namesrvAddr })
   const elsewhere = worker(second, 'Orders', 'billing', as('ann', keyOf('ann').secretKey))
   assert.equal((await elsewhere.poll('waitMs=0')).status, 200)
-  await using pulling = new PushConsumer({ namesrvAddr, consumerGroup: 'billing', credentials: keyOf('root'), onError })
+  await using pulling = new PushConsumer({ namesrvAddr, consumerGroup: 'billing', credentials: keyOf('root') })
   pulling.subscribe('Orders', '*', () => undefined)
   await pulling.start()
   assert.match((await elsewhere.poll('tags=new')).body.detail, /needs Get on the group/)
@@ -347,13 +354,13 @@ it('hides no more than it returns with several brokers, and serves while one is 
   await using first = await startServer()
   const namesrvAddr = first.nameServerAddress
   await using second = await startServer({ nameServers: [namesrvAddr], config: { brokerName: 'broker-b' } })
-  await using admin = new Admin({ namesrvAddr, onError })
+  await using admin = new Admin({ namesrvAddr })
   await admin.start()
   await until('both brokers are registered', async () => (await admin.brokers.list()).length === 2)
   await admin.topics.create('Orders', { readQueueNums: 1, writeQueueNums: 1 })
-  await using producer = await startProducer(first, { onError })
-  await using one = await startGateway({ namesrvAddr, onError })
-  await using other = await startGateway({ namesrvAddr, onError })
+  await using producer = await startProducer(first)
+  await using one = await startGateway({ namesrvAddr })
+  await using other = await startGateway({ namesrvAddr })
   const [here, there] = [worker(one, 'Orders', 'billing'), worker(other, 'Orders', 'billing')]
   assert.deepEqual(await here.receive('waitMs=0'), [])
   const sent = [
@@ -383,7 +390,10 @@ describe('settling at a broker that fails', () => {
     for (const code of [RequestCode.BATCH_ACK_MESSAGE, RequestCode.CHANGE_MESSAGE_INVISIBLETIME]) {
       cluster.scripts.set(code, (_request, socket) => socket.destroy())
     }
-    await using gateway = await startGateway({ namesrvAddr: cluster.nameServerAddress, onError })
+    await using gateway = await startGateway({
+      namesrvAddr: cluster.nameServerAddress,
+      onError: allow(/reading the group's retryMaxTimes/)
+    })
     for (const body of [{ ack: [handle] }, { fail: [{ handle }] }, { extend: [{ handle, invisibleTimeMs: 5 }] }]) {
       assert.equal((await worker(gateway, 'T', 'g').settle(body)).body.code, 'outcome-unknown')
     }
@@ -394,7 +404,10 @@ describe('settling at a broker that fails', () => {
     cluster.scripts.set(RequestCode.READ_MESSAGES, (request, socket) =>
       socket.write(reply(request, { code: ResponseCode.NO_PERMISSION }))
     )
-    await using gateway = await startGateway({ namesrvAddr: cluster.nameServerAddress, onError })
+    await using gateway = await startGateway({
+      namesrvAddr: cluster.nameServerAddress,
+      onError: allow(/reading the group's retryMaxTimes/)
+    })
     assert.equal((await worker(gateway, 'T', 'g').settle({ fail: [{ handle, deadLetter: true }] })).status, 200)
     const settling: number[] = [RequestCode.CONSUMER_SEND_MSG_BACK, RequestCode.BATCH_ACK_MESSAGE]
     assert.deepEqual(

@@ -10,9 +10,12 @@ import {
   startGateway,
   startServer
 } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { FakeCluster, reply, stored } from '../../support/fakes/fake-server.js'
 import { call } from '../../support/gateway.js'
 import { freePort } from '../../support/ports.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const lines = (...objects: object[]) => objects.map(each => JSON.stringify(each)).join('\n')
 const EVENT = { 'ce-specversion': '1.0', 'ce-id': '7', 'ce-source': '/shop', 'ce-type': 'order.paid' }
@@ -207,7 +210,7 @@ describe('a send over HTTP', () => {
 async function outcomeWith(onSend: FakeCluster['onSend'], headers = {}) {
   await using cluster = await FakeCluster.start('a')
   cluster.onSend = onSend
-  const options = { namesrvAddr: cluster.nameServerAddress, sendMsgTimeout: 600, onError: () => undefined }
+  const options = { namesrvAddr: cluster.nameServerAddress, sendMsgTimeout: 600 }
   await using gateway = await startGateway(options)
   const { status, body } = await call(gateway, '/v1/topics/T/messages', { body: 'x', headers })
   return `${status} ${body.code ?? body.sendStatus}`
@@ -220,7 +223,7 @@ describe('the outcome of a send over HTTP', () => {
 
   it('is "not stored" if every attempt was refused, or no server responds', async () => {
     assert.equal(await outcomeWith(refuse), '503 unavailable')
-    const options = { namesrvAddr: `127.0.0.1:${await freePort()}`, sendMsgTimeout: 300, onError: () => undefined }
+    const options = { namesrvAddr: `127.0.0.1:${await freePort()}`, sendMsgTimeout: 300 }
     await using gateway = await startGateway(options)
     assert.equal((await call(gateway, '/v1/topics/T/messages', { body: 'x' })).status, 503)
   })

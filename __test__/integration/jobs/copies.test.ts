@@ -10,12 +10,15 @@ import {
   follow,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { DAY_MS, HOUR_MS, bodiesOf } from '../../support/servers/retention.js'
 import { until } from '../../support/until.js'
 import { LossyProxy } from '../helpers/lossy-proxy.js'
+
+allowInFile(OUTAGE)
 
 const topic = 'Jobs'
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 }
@@ -243,7 +246,7 @@ describe('a retry', { concurrency: true }, () => {
     await using producer = await startProducer(server)
     await producer.send({ topic, body: 'x' })
     proxy.loseResponse('RETRY_TOPIC')
-    await using consumer = await TestConsumer.start(server, { topic, retry: { attempts: 1 }, listener, onError() {} })
+    await using consumer = await TestConsumer.start(server, { topic, retry: { attempts: 1 }, listener })
     await until('the response is lost', () => proxy.broken === 1)
     await consumer.consumer.shutdown()
     await using admin = new Admin({ namesrvAddr: server.nameServerAddress })

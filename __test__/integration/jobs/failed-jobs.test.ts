@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { MessageExt, PushConsumerOptions, Server } from '../../../ts/index.js'
 import { Admin, ConsumeTimeoutError, Message, PushConsumer, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { gateway, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -14,7 +15,7 @@ describe('a failed job', () => {
 
   /** Its group has the topic's name. */
   function worker(topic: string, options: Partial<PushConsumerOptions>): PushConsumer {
-    const common = { namesrvAddr: server.nameServerAddress, consumerGroup: topic, onError() {} }
+    const common = { namesrvAddr: server.nameServerAddress, consumerGroup: topic }
     return new PushConsumer({ ...common, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', ...options })
   }
 
@@ -63,7 +64,11 @@ describe('a failed job', () => {
   it('still times out while the shutdown waits for it', async () => {
     await using producer = await startProducer(server)
     await producer.send({ topic: 'Closing', body: 'slow' })
-    await using consumer = worker('Closing', { consumeTimeoutMs: 1_000, awaitTerminationMillisWhenShutdown: 20_000 })
+    await using consumer = worker('Closing', {
+      consumeTimeoutMs: 1_000,
+      awaitTerminationMillisWhenShutdown: 20_000,
+      onError: allow(LISTENER_FAILURE, /^ConsumeTimeoutError/)
+    })
     let signal: AbortSignal | undefined
     consumer.subscribe('Closing', '*', (_message, { timeoutSignal }) =>
       pause(60_000, undefined, { signal: (signal = timeoutSignal), ref: false })
@@ -92,7 +97,7 @@ describe('a failed job', () => {
     await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     const priorities: unknown[] = []
-    await using consumer = worker('Hooks', { retry: { attempts: 1 } })
+    await using consumer = worker('Hooks', { retry: { attempts: 1 }, onError: allow(LISTENER_FAILURE) })
     consumer.subscribe('Hooks', '*', message => {
       if (priorities.push(message.priority) > 1) return
       const [first, second] = [new Error('refused by ::1'), new Error('refused by 127.0.0.1')]

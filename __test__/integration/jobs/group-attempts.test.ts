@@ -5,15 +5,24 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { VirtualClock, startServer } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import {
+  DIFFERENT_SUBSCRIPTIONS,
+  LISTENER_FAILURE,
+  OUTAGE,
+  allow,
+  allowInFile
+} from '../../support/background-errors.js'
 import { TestConsumer, gateway } from '../../support/clients/clients.js'
 import { GrpcClient } from '../../support/clients/grpc.js'
 import { LONG_MS, startPullConsumer, textsOf } from '../../support/clients/pulling.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePorts } from '../../support/ports.js'
-import { QUIET, next, setUp } from '../../support/servers/group-setup.js'
+import { FROM_FIRST, next, setUp } from '../../support/servers/group-setup.js'
 import { until } from '../../support/until.js'
 
-const POP = { ...QUIET, consumerGroup: 'g', topic: 'T', consumeMode: 'POP' } as const
+allowInFile(OUTAGE, DIFFERENT_SUBSCRIPTIONS)
+
+const POP = { ...FROM_FIRST, consumerGroup: 'g', topic: 'T', consumeMode: 'POP' } as const
 
 describe('the filter of a POP group', { concurrency: true }, () => {
   it('takes effect for a held pop when its member changes it', async () => {
@@ -231,7 +240,15 @@ for (const consumeMode of ['PULL', 'POP'] as const) {
       calls++
       throw new Error('fails')
     }
-    const options = { ...QUIET, consumeMode, consumerGroup: 'g', topic: '%DLQ%g', retry: { attempts: 1 }, listener }
+    const options = {
+      ...FROM_FIRST,
+      consumeMode,
+      consumerGroup: 'g',
+      topic: '%DLQ%g',
+      retry: { attempts: 1 },
+      listener,
+      onError: allow(LISTENER_FAILURE)
+    }
     await using member = await TestConsumer.start(setup.server, options)
     await until('it has failed', () => calls > 0)
     await member.consumer.shutdown()

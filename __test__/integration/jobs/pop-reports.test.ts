@@ -12,6 +12,7 @@ import {
   VirtualClock,
   startServer
 } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { ask, startConsole } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
@@ -88,10 +89,10 @@ describe('reports on a POP group', () => {
       consumerGroup: topic,
       consumeMode: 'POP',
       maxReconsumeTimes: 0,
-      onError: () => undefined,
       listener: () => {
         if (isBroken) throw new RangeError('too large')
-      }
+      },
+      onError: allow(LISTENER_FAILURE)
     })
     await until('it is a dead letter', async () => (await admin.messages.countDeadLetters(topic)) === 1)
     await until('it is acknowledged', async () => (await admin.groups.lag(topic)).lag.isZero())

@@ -5,8 +5,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Cluster, MessageExt, Producer, PushConsumerOptions, RPCHook } from '../../../ts/index.js'
 import { Admin, Message, PushConsumer, SimpleConsumer, startCluster } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 describe('jobs on two brokers', () => {
   let cluster: Cluster

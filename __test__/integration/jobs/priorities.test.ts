@@ -3,10 +3,13 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { MessageExt, MessageInit, Producer, ProducerOptions, Server } from '../../../ts/index.js'
 import { Admin, Message, PushConsumer, selectMessageQueueByHash, startServer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { Cli, cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { FakeServer } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 describe('a priority', () => {
   let server: Server
@@ -76,7 +79,7 @@ describe('a priority', () => {
         consumeMode,
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
         retry: { backoff: 100 },
-        onError() {}
+        onError: allow(LISTENER_FAILURE)
       })
       consumer.subscribe(from.topic, '*', async message => {
         if (message.reconsumeTimes === 0) throw new Error('the first attempt fails')
@@ -154,10 +157,7 @@ describe('a priority', () => {
 
   it('waits for the type of its topic no longer than the send may take', async () => {
     await using frozen = await FakeServer.start(() => undefined)
-    await using producer = await startProducer(
-      { nameServerAddress: frozen.address },
-      { sendMsgTimeout: 60_000, onError() {} }
-    )
+    await using producer = await startProducer({ nameServerAddress: frozen.address }, { sendMsgTimeout: 60_000 })
     const jobs = [{ topic: 'Jobs', body: 'x', priority: 1 }]
     await assert.rejects(producer.sendBatch(jobs, { timeoutMs: 20 }), /within 20 ms: no broker has told/)
     await assert.rejects(producer.sendBatch(jobs, { signal: AbortSignal.timeout(20) }), { name: 'AbortedError' })

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, type MessageExt, NonRetryableError } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer } from '../../support/clients/clients.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
@@ -21,7 +22,7 @@ async function setUp() {
   const team = new Admin({ namesrvAddr, credentials: keyOf('team') })
   await team.start()
   await team.schedules.set('nightly', { everyMs: 60_000, message: { topic, body: 'job' } })
-  const options = { topic, consumerGroup: 'g', credentials: keyOf('team'), listener, onError: () => undefined }
+  const options = { topic, consumerGroup: 'g', credentials: keyOf('team'), listener, onError: allow(LISTENER_FAILURE) }
   await using worker = await TestConsumer.start(server, options)
   server.clock.advance(60_000)
   await until('the job is a dead letter', async () => (await admin.messages.countDeadLetters('g')) === 1)

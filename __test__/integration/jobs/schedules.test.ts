@@ -13,9 +13,10 @@ import {
   startCluster,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { ask, startConsole, tokenOf } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
-import { TestConsumer } from '../../support/clients/clients.js'
+import { TestConsumer, startAdmin } from '../../support/clients/clients.js'
 import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
@@ -23,18 +24,13 @@ import { makeMaster } from '../../support/servers/masters.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const START = Date.parse('2027-03-27T00:00Z')
 const HOUR = 3_600_000
 const message = { topic: 'Jobs', body: 'tick' }
 const PERIOD = 5_000
 const periodic = { everyMs: PERIOD, message }
-const onError = (): void => undefined
-
-async function startAdmin({ nameServerAddress }: { nameServerAddress: string }): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr: nameServerAddress, onError })
-  await admin.start()
-  return admin
-}
 
 /** The messages of a topic, by due time. */
 async function stored(admin: Admin, topic = message.topic): Promise<MessageExt[]> {
@@ -81,7 +77,7 @@ describe('a schedule', () => {
     const set = await schedules.set('report', settings)
     assert.deepEqual([set.nextDueAt, set.lastDueAt], [START + 5 * HOUR, undefined])
     assert.deepEqual(set.message, { ...full, body: Buffer.from('tick') })
-    await using consumer = await TestConsumer.start(server, { topic: 'Jobs', expression: 'report', onError })
+    await using consumer = await TestConsumer.start(server, { topic: 'Jobs', expression: 'report' })
     clock.advance('5h')
     await consumer.untilReceived(1)
     // Daylight saving time begins.
@@ -96,7 +92,7 @@ describe('a schedule', () => {
   it('reaches a POP worker after each long jump of a virtual clock', async () => {
     await using setup = await setUp()
     await setup.schedules.set('daily', { cron: '@daily', message })
-    await using worker = await TestConsumer.start(setup.server, { topic: 'Jobs', consumeMode: 'POP', onError })
+    await using worker = await TestConsumer.start(setup.server, { topic: 'Jobs', consumeMode: 'POP' })
     for (let day = 1; day <= 60; day++) {
       setup.clock.advance('24h')
       const hasArrived = () => worker.received.some(({ schedule }) => schedule!.dueAt === START + day * 24 * HOUR)

@@ -7,9 +7,12 @@ import { after, before, describe, it } from 'node:test'
 import type { RPCHook, Server } from '../../../ts/index.js'
 import { startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { DELIVERY_LIMIT, LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { startConsumer } from '../../support/checks/lite-consumers.js'
 import { bodies, numbers, setUp, take } from '../../support/checks/lite-topics.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const WILDCARD = { 'lite.sub.wildcard': 'true' }
 
@@ -32,7 +35,7 @@ describe('the attempts of a lite message', { concurrency: true }, () => {
     await t.send('a', 'bad', 'good')
     const [calls, pauses]: [string[], number[]] = [[], [1, 3_600_000, 3_600_000]]
     const retry = { attempts: 4, backoff: () => pauses.shift()! }
-    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), retry, onError() {} }
+    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), retry, onError: allow(LISTENER_FAILURE) }
     for (const count of [2, 3, 5]) {
       await using _ = await startConsumer(options, ({ body, reconsumeTimes }) => {
         calls.push(`${body} ${reconsumeTimes}`)
@@ -64,9 +67,12 @@ describe('the attempts of a lite message', { concurrency: true }, () => {
     const options = { ...t.at, consumerGroup: await t.group(WILDCARD), retry: { attempts: 2 } }
     for (let run = 0; run < 2; run++) await crashAt('25', options)
     const calls: string[] = []
-    await using consumer = await startConsumer({ ...options, onError() {} }, ({ body, reconsumeTimes }) => {
-      calls.push(`${body} ${reconsumeTimes}`)
-    })
+    await using consumer = await startConsumer(
+      { ...options, onError: allow(DELIVERY_LIMIT) },
+      ({ body, reconsumeTimes }) => {
+        calls.push(`${body} ${reconsumeTimes}`)
+      }
+    )
     await until('the last has come', () => calls.includes('39 0'))
     assert.deepEqual(
       calls,

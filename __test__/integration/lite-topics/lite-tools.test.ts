@@ -155,7 +155,6 @@ describe('the tools for lite topics', () => {
       topic: 'Mixed',
       consumerGroup: 'ordinary',
       maxReconsumeTimes: 0,
-      onError: () => undefined,
       listener: () => (++calls === 1 ? 'RECONSUME_LATER' : 'CONSUME_SUCCESS')
     })
     await until('it is a dead letter', async () => (await admin.messages.countDeadLetters('ordinary')) === 1)

@@ -7,11 +7,14 @@ import type { RPCHook, Server } from '../../../ts/index.js'
 import { Admin, Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../../ts/index.js'
 import { messageFromStored } from '../../../ts/message/message.js'
 import { consistentHash } from '../../../ts/route/lite-topic.js'
+import { EXPIRED, NOT_FOUND, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { liteConsumers, startConsumer } from '../../support/checks/lite-consumers.js'
 import { bodies, numbers, sendingAndFollowing, setUp, take } from '../../support/checks/lite-topics.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, NOT_FOUND)
 
 describe('lite topics', () => {
   let server: Server
@@ -94,7 +97,7 @@ describe('lite topics', () => {
     const send = (body: string) => t.producer.send({ topic, body }, queues => queues[0]!, undefined)
     await send('old')
     const read = []
-    for await (const { body } of follow({ ...t.at, onError() {}, signal: AbortSignal.timeout(60_000) })) {
+    for await (const { body } of follow({ ...t.at, onError: allow(EXPIRED), signal: AbortSignal.timeout(60_000) })) {
       read.push(String(body))
       if (read.includes('b')) break
       if (read.length > 1) continue
@@ -138,7 +141,7 @@ describe('lite topics', () => {
         },
         doAfterResponse() {}
       }
-      const reading = take(3, { ...t.at, liteTopic, from: 'end', rpcHook, onError() {} })
+      const reading = take(3, { ...t.at, liteTopic, from: 'end', rpcHook, onError: allow(EXPIRED) })
       await until('it waits at the end', () => isWaiting)
       await t.admin.topics.delete(topic)
       await Promise.all(numbers(3).map(send))
@@ -158,7 +161,7 @@ describe('lite topics', () => {
   it('a member sends its names again as soon as the broker has lost them', async () => {
     await using t = await setUp(server)
     const [consumerGroup, seen] = [await t.group(), new Set<string>()]
-    const options = { ...t.at, consumerGroup, onError() {} }
+    const options = { ...t.at, consumerGroup, onError: allow(/^BrokerError: consuming the lite topics/) }
     await using consumer = await startConsumer(options, ({ body }) => seen.add(String(body)))
     await consumer.subscribe('a')
     await t.send('a', 'before')
@@ -208,7 +211,7 @@ describe('lite topics', () => {
 
   it('follow() and a consumer wait for the parent, and read on through a failover', async () => {
     await using cluster = await startCluster()
-    const at = { namesrvAddr: cluster.nameServerAddress, topic: 'Chats', onError() {} }
+    const at = { namesrvAddr: cluster.nameServerAddress, topic: 'Chats' }
     const reading = take(20, { ...at, liteTopic: 'a' })
     const seen = new Set<string>()
     await using consumer = await startConsumer({ ...at, consumerGroup: 'new' }, ({ body }) => seen.add(String(body)))
@@ -216,8 +219,7 @@ describe('lite topics', () => {
     await using producer = new Producer({
       namesrvAddr: at.namesrvAddr,
       producerGroup: 'p',
-      sendMsgTimeout: 15_000,
-      onError() {}
+      sendMsgTimeout: 15_000
     })
     await producer.start()
     for (const body of numbers(20)) {

@@ -2,9 +2,12 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const USERS = 200
 

@@ -4,12 +4,13 @@ import { test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { showFailover } from '../../../ts/console/brokers.js'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
+allowInFile(OUTAGE)
 
 async function run(exitCode: number, ...command: string[]): Promise<string> {
   await using child = cli(...command)
@@ -33,7 +34,7 @@ test('readiness, doctor, console and metrics show each node that is lost, and wh
     directory[Symbol.dispose]()
   })
   const doctor = (): Promise<string> => run(1, 'doctor', '-n', network.nameServerAddress)
-  await using admin = new Admin({ namesrvAddr: network.nameServerAddress, onError })
+  await using admin = new Admin({ namesrvAddr: network.nameServerAddress })
   await admin.start()
   await until('all are ready', async () =>
     (await Promise.all(servers.map(server => get(server, '/ready')))).every(text => text === '200 ready\n')
@@ -74,7 +75,7 @@ test('readiness, doctor, console and metrics show each node that is lost, and wh
 
 test('a send with default options reports the slave that is away, and so does doctor', async () => {
   await using master = await startServer({ metricsPort: 0, config: { brokerRole: 'SYNC_MASTER' } })
-  await using producer = await startProducer(master, { onError })
+  await using producer = await startProducer(master)
   assert.equal((await producer.send({ topic: 'Orders', body: '1' })).sendStatus, 'FLUSH_SLAVE_TIMEOUT')
   assert.match(
     await run(1, 'doctor', '-n', master.nameServerAddress),

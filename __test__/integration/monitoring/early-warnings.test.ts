@@ -8,10 +8,13 @@ import { VERSION } from '../../../ts/cli/version.js'
 import { examineBrokers } from '../../../ts/doctor/servers.js'
 import { certificateOf, mixedVersions, versionOf } from '../../../ts/doctor/upkeep.js'
 import { Admin, type Server, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const DAY_MS = 86_400_000
 

@@ -16,11 +16,14 @@ import {
   getClientToken,
   getProducerToken
 } from '../../../ts/nestjs/nestjs.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { controller, createService, moduleWith } from '../../support/clients/nest.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { setUp } from '../../support/servers/group-setup.js'
 import { until } from '../../support/until.js'
 import { nestScene } from '../helpers/nest-scene.js'
+
+allowInFile(OUTAGE)
 
 /** An HTTP platform that serves nothing. NestJS's own are further packages. */
 function noHttp(): AbstractHttpAdapter {
@@ -196,7 +199,7 @@ describe('the status of the transport for NestJS', () => {
 
   it('of a client is connected only while a server responds', async t => {
     await using server = await startServer()
-    const options = { namesrvAddr: server.nameServerAddress, producerGroup: 'shop', onError: () => undefined }
+    const options = { namesrvAddr: server.nameServerAddress, producerGroup: 'shop' }
     const [early, late] = [new RocketMQClient(options), new RocketMQClient(options)]
     t.after(() => Promise.all([early.close(), late.close()]))
     const seen: string[] = []

@@ -1,5 +1,6 @@
 /** Every way of sending over a link that is long, slows down, or breaks connections. */
 import { describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { LINK_FAULTS, type LinkFault } from '../../support/link-faults.js'
 import {
   CONCURRENTLY,
@@ -11,6 +12,8 @@ import {
   sendOverLink
 } from '../helpers/sends-over-link.js'
 import { BULK_WAYS, FALLIBLE_WAYS, WAYS, type Way } from '../helpers/ways-to-send.js'
+
+allowInFile(OUTAGE)
 
 describe('messages are stored once and in order', CONCURRENTLY, () => {
   for (const fault of Object.keys(LINK_FAULTS) as LinkFault[]) {

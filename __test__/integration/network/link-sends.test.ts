@@ -1,5 +1,6 @@
 /** Every way of sending over a slow link, and a sample of link-sends-matrix.test.ts. */
 import { describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import {
   BODY_BYTES,
   CONCURRENTLY,
@@ -11,6 +12,8 @@ import {
   sendOverLink
 } from '../helpers/sends-over-link.js'
 import { BULK_WAYS, FALLIBLE_WAYS, WAYS } from '../helpers/ways-to-send.js'
+
+allowInFile(OUTAGE)
 
 describe('messages are stored once and in order', CONCURRENTLY, () => {
   it('by a stream through silent drops', () =>

@@ -11,6 +11,7 @@ import { Relay } from '../../../ts/cluster/relay.js'
 import { Admin, ConfigError, NameServer, ResponseCode, type Server, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { PORT_STRIDE } from '../../../ts/native.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
@@ -18,6 +19,8 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { portOf, startPeerNodes } from '../../support/servers/peer-nodes.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const REGISTER_BROKER = 103
 const UNREGISTER_BROKER = 104
@@ -81,11 +84,11 @@ describe('outside addresses', () => {
     const outside = {
       nameServerAddress: cluster.nodes.map(node => `127.0.0.1:${node.outsideNameServerPort}`).join(';')
     }
-    await using admin = new Admin({ namesrvAddr: outside.nameServerAddress, onError: () => undefined })
+    await using admin = new Admin({ namesrvAddr: outside.nameServerAddress })
     await admin.start()
     for (const address of mapped)
       await until(`${address} is ready`, async () => (await admin.replicas.readiness(address)).ready)
-    await using inside = new Admin({ namesrvAddr: cluster.nodes[0]!.nameServerAddress, onError: () => undefined })
+    await using inside = new Admin({ namesrvAddr: cluster.nodes[0]!.nameServerAddress })
     await inside.start()
     await untilMastersAreSpread(inside)
     await admin.topics.create('Orders')
@@ -104,13 +107,13 @@ describe('outside addresses', () => {
     assert.ok(inner.length > 0 && inner.every(address => !mapped.includes(address)))
 
     const dialed = new Set<string>()
-    await using producer = await startProducer(outside, { onError: () => undefined })
+    await using producer = await startProducer(outside)
     producer.registerSendMessageHook({
       hookName: 'addresses',
       sendMessageBefore: ({ brokerAddr }) => void dialed.add(brokerAddr),
       sendMessageAfter: () => undefined
     })
-    await using consumer = await TestConsumer.start(outside, { topic: 'Orders', onError: () => undefined })
+    await using consumer = await TestConsumer.start(outside, { topic: 'Orders' })
     const queues = await producer.fetchPublishMessageQueues('Orders')
     assert.deepEqual(new Set(queues.map(({ brokerName }) => brokerName)), new Set(['broker-a', 'broker-b']))
     const sent: string[] = []

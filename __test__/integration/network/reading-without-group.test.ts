@@ -1,29 +1,26 @@
 /** `follow()`, the reads of `Admin` and the commands that use them, when connections and brokers fail. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { AdminOptions, MessageExt, RPCHook } from '../../../ts/index.js'
-import { Admin, follow, startCluster, startServer } from '../../../ts/index.js'
+import type { MessageExt, RPCHook } from '../../../ts/index.js'
+import { follow, startCluster, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, numbers, take } from '../../support/checks/lite-topics.js'
 import { succeeds } from '../../support/cli.js'
-import { startProducer } from '../../support/clients/clients.js'
+import { startAdmin, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
 /** More than one read returns. */
 const BODIES = numbers(100)
 
-async function startAdmin(options: AdminOptions): Promise<Admin> {
-  const admin = new Admin({ onError() {}, ...options })
-  await admin.start()
-  return admin
-}
-
 async function fill(server: { nameServerAddress: string }): Promise<void> {
-  await using producer = await startProducer(server, { sendMsgTimeout: 30_000, onError() {} })
+  await using producer = await startProducer(server, { sendMsgTimeout: 30_000 })
   await producer.sendBatch(BODIES.map(body => ({ topic, body, orderingKey: 'a' })))
 }
 
@@ -46,10 +43,10 @@ class FirstReset extends TcpProxy {
 
 /** Each resolves with the bodies that it has read, or that the topic `Copy` has got. */
 const READERS: Record<string, (namesrvAddr: string, direct: string) => Promise<string[]>> = {
-  'follow()': async namesrvAddr => bodies(await take(BODIES.length, { namesrvAddr, topic, onError() {} })),
+  'follow()': async namesrvAddr => bodies(await take(BODIES.length, { namesrvAddr, topic })),
 
   async 'admin.messages.read()'(namesrvAddr) {
-    await using admin = await startAdmin({ namesrvAddr })
+    await using admin = await startAdmin({ nameServerAddress: namesrvAddr })
     return await bodiesOf(admin.messages.read(topic))
   },
 
@@ -90,7 +87,7 @@ describe('admin.messages.read()', () => {
   it('continues at the new master after a failover', async () => {
     await using cluster = await startCluster()
     await fill(cluster)
-    await using admin = await startAdmin({ namesrvAddr: cluster.nameServerAddress })
+    await using admin = await startAdmin(cluster)
     const read = []
     for await (const message of admin.messages.read(topic)) {
       if (read.push(message) === 1) await (await cluster.master()).stop()
@@ -109,7 +106,7 @@ describe('admin.messages.read()', () => {
       },
       doAfterResponse() {}
     }
-    await using admin = await startAdmin({ namesrvAddr: server.nameServerAddress, rpcHook })
+    await using admin = await startAdmin(server, { rpcHook })
     const messages = admin.messages.read(topic, { signal: stopping.signal })
     await messages.next()
     await server.shutdown()
@@ -131,7 +128,7 @@ describe('follow()', () => {
     await using server = await startServer()
     await fill(server)
     const namesrvAddr = server.nameServerAddress
-    await using admin = await startAdmin({ namesrvAddr })
+    await using admin = await startAdmin({ nameServerAddress: namesrvAddr })
     await until(
       'they are dropped',
       async () => (await admin.topics.purge(topic, { before: new Date() })).messages === 0
@@ -144,7 +141,7 @@ describe('follow()', () => {
 
   it('sends no heartbeat through a failover, even with the instanceName of a producer', async () => {
     await using cluster = await startCluster()
-    const options = { instanceName: 'shared', onError() {} }
+    const options = { instanceName: 'shared' }
     await using producer = await startProducer(cluster, { ...options, sendMsgTimeout: 30_000 })
     await producer.send({ topic, body: 'before' })
     const codes = new Set<number>()

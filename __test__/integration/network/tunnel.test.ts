@@ -4,10 +4,11 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, TransactionProducer, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
 import { Cli, cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
-import { QUIET, next } from '../../support/servers/group-setup.js'
+import { FROM_FIRST, next } from '../../support/servers/group-setup.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { env } from '../../support/servers/secured-site.js'
 import { Site } from '../../support/servers/site.js'
@@ -17,9 +18,11 @@ import { until } from '../../support/until.js'
 import { BALANCER_HOST, Balancer } from '../helpers/balancer.js'
 import { onLinux } from '../helpers/held-files.js'
 
+allowInFile(OUTAGE)
+
 const ca = tlsFixture('ca.pem')
 const MESSAGE = { topic: 'Orders', body: 'paid' }
-const ONCE = { onError: () => undefined, retryTimesWhenSendFailed: 0, sendMsgTimeout: 1_000 }
+const ONCE = { retryTimesWhenSendFailed: 0, sendMsgTimeout: 1_000 }
 /** The server listens on 127.0.0.1 alone, as a container advertises an address that only its own network has. */
 const HIDDEN = { advertise: '127.0.0.3' }
 
@@ -97,7 +100,7 @@ describe('a tunnel to a single server', onLinux, () => {
 
 it('a cluster without credentials opens tunnels to the brokers of its peers, and to no other port there', async () => {
   await using site = await (await Site.plan({ flags: ['--allow-tunnels'] })).start()
-  await using admin = new Admin({ namesrvAddr: site.nameServerAddress.split(';')[0]!, tunnel: true, onError() {} })
+  await using admin = new Admin({ namesrvAddr: site.nameServerAddress.split(';')[0]!, tunnel: true })
   await admin.start()
   for (const { address } of site.nodes) await admin.brokers.runtime(address)
 
@@ -130,11 +133,11 @@ describe('tunnels through a balancer, with TLS and a user', onLinux, () => {
     using balancer = await new Balancer([entry.nameServer]).listen()
 
     const outside = { nameServerAddress: balancer.address }
-    const client = { tunnel: true, tls: { ca }, credentials: keyOf('shop'), onError: () => undefined }
+    const client = { tunnel: true, tls: { ca }, credentials: keyOf('shop') }
     const connection = { ...client, namesrvAddr: balancer.address }
     await using producer = await startProducer(outside, { ...client, sendMsgTimeout: 30_000 })
     await using consumer = await TestConsumer.start(outside, { ...client, topic: 'Orders' })
-    await using worker = new SimpleConsumer({ ...connection, ...QUIET, consumerGroup: 'workers' })
+    await using worker = new SimpleConsumer({ ...connection, ...FROM_FIRST, consumerGroup: 'workers' })
     worker.subscribe('Payments')
     await worker.start()
     await using transactions = new TransactionProducer({

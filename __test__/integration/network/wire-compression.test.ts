@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { describe, it } from 'node:test'
 import { type ProducerOptions, type Server, encodeFrame, startServer } from '../../../ts/index.js'
+import { allow } from '../../support/background-errors.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { RECEIVERS } from '../../support/clients/receivers.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
@@ -83,7 +84,7 @@ describe('a backlog is compressed for', () => {
       const received = new Set<string>()
       const stop = await RECEIVERS[kind]({
         topic: TOPIC,
-        client: { namesrvAddr: server.nameServerAddress, instanceName: kind, onError: () => undefined, ...ON },
+        client: { namesrvAddr: server.nameServerAddress, instanceName: kind, onError: allow(), ...ON },
         directory: directory.path,
         onMessage: ({ msgId }) => received.add(msgId)
       })

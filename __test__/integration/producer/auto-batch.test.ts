@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
+
+allowInFile(OUTAGE)
 
 describe('automatic batching through the embedded server', () => {
   let server: Server
@@ -30,7 +33,7 @@ describe('automatic batching through the embedded server', () => {
 
   it('keeps the order of a batch and a list that both wait for their broker', async () => {
     await using cluster = await startCluster()
-    await using producer = await startProducer(cluster, { autoBatch: true, sendMsgTimeout: 20_000, onError() {} })
+    await using producer = await startProducer(cluster, { autoBatch: true, sendMsgTimeout: 20_000 })
     const message = { topic: 'Outage', orderingKey: 'k', body: 'x' }
     await producer.send([message])
     // This lookup follows the one from which the client learns that the broker fails over.

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, InvalidArgumentError, TransactionProducer, startCluster } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient, message as grpcMessage } from '../../support/clients/grpc.js'
@@ -14,9 +15,10 @@ import { setUp } from '../../support/servers/group-setup.js'
 import { makeMaster } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'T'
 const WINDOW = 'deduplication.window.ms'
-const onError = (): void => undefined
 const withId = (deduplicationId: string, body = deduplicationId) => ({ topic, body, deduplicationId })
 const encoded = (properties: Record<string, string>) =>
   Object.entries(properties)
@@ -114,7 +116,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     {
       await using setup = await setUp([], options)
       for (const attributes of [{ [WINDOW]: '3600000' }, {}]) {
-        await setup.admin.topics.delete(topic).catch(onError)
+        await setup.admin.topics.delete(topic).catch(() => undefined)
         await setup.admin.topics.create(topic, { attributes })
         assert.equal((await setup.producer.send(withId('a'))).duplicate, false)
       }
@@ -126,7 +128,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
   it('keeps its broker while its topic is being created automatically', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
     for (const isRepeat of [false, true]) {
-      await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000, onError })
+      await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000 })
       for (const id of numbered('id', 12)) assert.equal((await producer.send(withId(id))).duplicate, isRepeat)
     }
   })
@@ -164,7 +166,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     const { admin, producer, server } = setup
     let calls = 0
     const listener = () => (calls++ < 4 ? 'RECONSUME_LATER' : undefined)
-    await using consumer = await TestConsumer.start(server, { topic, listener, maxReconsumeTimes: 1, onError })
+    await using consumer = await TestConsumer.start(server, { topic, listener, maxReconsumeTimes: 1 })
     await producer.send(withId('a'))
     for (const _ of [1, 2]) await until('a dead letter is replayed', () => admin.messages.replay('consumers'))
     const [received] = await consumer.untilReceived(5)
@@ -209,10 +211,10 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
 
   it('goes to the same replica group from every client, and is known after a failover', async () => {
     await using cluster = await startCluster({ replicaGroups: 2, grpcPort: 0 })
-    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
     await admin.topics.create(topic)
-    await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000, autoBatch: true, onError })
+    await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000, autoBatch: true })
     const ids = numbered('order é', 20)
     const first = await producer.sendBatch(ids.map(id => withId(id)))
     assert.equal(new Set(first.map(each => each.messageQueue.brokerName)).size, 2)
@@ -231,7 +233,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
 
   it('is acknowledged as a duplicate only when its first copy is replicated, and is new if that was truncated', async () => {
     await using cluster = await startCluster({ config: { slaveTimeout: 600 } })
-    await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000, onError })
+    await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000 })
     await producer.send({ topic, body: 'before' })
     const master = await cluster.master()
     using java = new StaleClient(master.brokerAddress)
@@ -240,7 +242,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     for (const { code } of await Promise.all(sends)) assert.notEqual(code, 0)
     await cluster.ready()
     master.reconnect()
-    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
     await makeMaster(cluster, admin, master)
     assert.equal((await producer.send(withId('a'))).duplicate, false)

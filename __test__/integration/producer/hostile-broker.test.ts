@@ -5,15 +5,18 @@ import { describe, it } from 'node:test'
 import type { ProducerOptions, SendResult } from '../../../ts/index.js'
 import { Producer, SendError, TimeoutError } from '../../../ts/index.js'
 import type { NativeFrame } from '../../../ts/native.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { FakeCluster, reply, stored } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const MESSAGE = { topic: 'T', body: 'body' }
 
 async function setUp(options: Partial<ProducerOptions> = {}, ...brokers: string[]) {
   const cluster = await FakeCluster.start(...(brokers.length > 0 ? brokers : ['a']))
-  const producer = await startProducer(cluster, { onError: () => undefined, ...options })
+  const producer = await startProducer(cluster, options)
   return {
     cluster,
     producer,

@@ -14,6 +14,7 @@ import {
   startServer
 } from '../../../ts/index.js'
 import { TestConsumer, numbered, repetitive, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
 
 /** What the commit log has of a message: its size and its system flag, in the first and tenth field of the record. */
@@ -207,9 +208,15 @@ describe('a message sent through the embedded server', () => {
     const topic = 'Broadcast'
     await using producer = await startProducer(server)
     await producer.createTopic('TBW102', topic, 2)
-    const options = { topic, consumerGroup: topic, messageModel: 'BROADCASTING' as const }
-    await using one = await TestConsumer.start(server, { ...options, instanceName: `one-${process.pid}` })
-    await using two = await TestConsumer.start(server, { ...options, instanceName: `two-${process.pid}` })
+    using offsets = new TemporaryDirectory()
+    const options = {
+      topic,
+      consumerGroup: topic,
+      messageModel: 'BROADCASTING' as const,
+      localOffsetStoreDir: offsets.path
+    }
+    await using one = await TestConsumer.start(server, { ...options, instanceName: 'one' })
+    await using two = await TestConsumer.start(server, { ...options, instanceName: 'two' })
     const texts = numbered('broadcast', 10)
     await sendTexts(producer, topic, texts)
     await until('both have all', () => one.received.length >= 10 && two.received.length >= 10)

@@ -1,8 +1,11 @@
 /** A producer whose broker and name server are killed and come back elsewhere. */
 import { describe, it } from 'node:test'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { sendThroughRestarts } from '../../support/checks/restarts.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { NativeServer } from '../../support/servers/native-server.js'
+
+allowInFile(OUTAGE)
 
 describe('a producer under load', () => {
   for (const autoBatch of [false, true]) {

@@ -7,16 +7,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, type ServerOptions, TransactionProducer, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { numbered, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn, storedIn } from '../../support/clients/stored.js'
 import { freePorts } from '../../support/ports.js'
 import { until } from '../../support/until.js'
 import { LossyProxy } from '../helpers/lossy-proxy.js'
 
+allowInFile(OUTAGE)
+
 const topic = 'Orders'
-const onError = (): void => undefined
 /** A heartbeat that times out would close the silent connection before the proxy does. */
-const PATIENT = { sendMsgTimeout: 30_000, mqClientApiTimeout: 30_000, onError }
+const PATIENT = { sendMsgTimeout: 30_000, mqClientApiTimeout: 30_000 }
 const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
 
 async function setUp(options: ServerOptions = {}) {
@@ -28,7 +30,7 @@ async function setUp(options: ServerOptions = {}) {
   const start = () => startServer({ ...options, ...ports, dataDir, config })
   let server = await start()
   const namesrvAddr = server.nameServerAddress
-  const admin = new Admin({ namesrvAddr, instanceName: `admin-${proxy.port}`, onError })
+  const admin = new Admin({ namesrvAddr, instanceName: `admin-${proxy.port}` })
   await admin.start()
   await admin.topics.create(topic)
   return {
@@ -125,7 +127,7 @@ describe('a send whose response is lost', { concurrency: 3 }, () => {
       await using setup = await setUp({ config })
       let [checks, isDone] = [0, false]
       const checkLocalTransaction = () => (checks++, isDone ? 'COMMIT_MESSAGE' : answer)
-      const options = { namesrvAddr: setup.server.nameServerAddress, producerGroup: 'shop', topics: [topic], onError }
+      const options = { namesrvAddr: setup.server.nameServerAddress, producerGroup: 'shop', topics: [topic] }
       const producers = ['a', 'b']
         .map(name => `${name}-${setup.proxy.port}`)
         .map(
@@ -171,7 +173,7 @@ it('an original that arrives after its retry is not stored, even after a restart
 
 it('failovers under load store nothing twice, in any of two replica groups', async () => {
   await using cluster = await startCluster({ replicaGroups: 2 })
-  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   await admin.topics.create(topic)
   await using producer = await startProducer(cluster, PATIENT)

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { TransactionProducer } from '../../../ts/index.js'
 import type { Message } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import '../../support/background-errors.js'
 import { FakeCluster, stored } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
 

@@ -8,10 +8,13 @@ import {
   TransactionProducer,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TextConsumer } from '../../support/clients/text-consumer.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { NativeServer } from '../../support/servers/native-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 /** Half messages are looked at soon, and often. The default of 15 checks would discard one after 1.5 s. */
 const CHECK_SOON = { transactionTimeOut: 100, transactionCheckInterval: 100, transactionCheckMax: 10_000 }

@@ -5,8 +5,11 @@ import { it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { examineBrokers } from '../../../ts/doctor/servers.js'
 import { Admin, type Server, type ServerOptions } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const ADMIN = { accessKey: 'admin', secretKey: 'of the administrator' }
 const NODES = { accessKey: 'nodes', secretKey: 'of the nodes' }
@@ -20,7 +23,7 @@ async function startNodes(options: ServerOptions) {
   const start = (index: number, more: ServerOptions): Promise<Server> =>
     network.startNode({ ...network.nodes[index], nameServerCredentials: NODES, ...more })
   const servers = await Promise.all([0, 1, 2].map(index => start(index, options)))
-  const client = { namesrvAddr: network.nameServerAddress, onError: () => undefined }
+  const client = { namesrvAddr: network.nameServerAddress }
   const [operator, stranger] = [new Admin({ ...client, credentials: NODES }), new Admin(client)]
   await Promise.all([operator.start(), stranger.start()])
   const readiness = (index: number) => operator.replicas.readiness(servers[index]!.brokerAddress)
@@ -115,7 +118,7 @@ it('an administrator changes its own password, and learns of the one node that l
   await using cluster = await startNodes(AUTH)
   const down = cluster.servers[((await cluster.master()) + 1) % 3]!
   await down.shutdown()
-  await using admin = new Admin({ namesrvAddr: cluster.network.nameServerAddress, credentials: ADMIN, onError() {} })
+  await using admin = new Admin({ namesrvAddr: cluster.network.nameServerAddress, credentials: ADMIN })
   await admin.start()
   const { outdatedBrokers } = await admin.access.updateUser('admin', { password: 'a new one' })
   assert.deepEqual(

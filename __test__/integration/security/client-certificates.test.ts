@@ -10,10 +10,13 @@ import { Admin, type Server, follow, startServer } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { TlsSettings } from '../../../ts/remoting/tls-settings.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const pem = (name: string): string => readFileSync(tlsFixture(name), 'utf8')
 

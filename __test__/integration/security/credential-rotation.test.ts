@@ -2,9 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type NodeCredentials, type Server } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const ADMIN = { accessKey: 'admin', secretKey: 'of the administrator' }
 const [OLD, NEW] = [
@@ -23,7 +26,7 @@ test("the nodes' credentials are rotated node by node while sends go on, which e
     network.close()
     directory[Symbol.dispose]()
   })
-  const client = { namesrvAddr: network.nameServerAddress, credentials: ADMIN, onError: () => undefined }
+  const client = { namesrvAddr: network.nameServerAddress, credentials: ADMIN }
   await using admin = new Admin(client)
   await admin.start()
   const ready = (index: number): Promise<boolean> =>

@@ -8,9 +8,12 @@ import { Network } from '../../../ts/cluster/network.js'
 import { Admin } from '../../../ts/index.js'
 import { brokerConf } from '../../../ts/server/broker-conf.js'
 import { defaultClientCertificate } from '../../../ts/server/node-certificate.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const [ca, cert, key] = [tlsFixture('ca.pem'), tlsFixture('server.pem'), tlsFixture('server.key')]
 const CLIENT = { ca, cert: tlsFixture('client.pem'), key: tlsFixture('client.key') }
@@ -39,7 +42,7 @@ it('nodes present their server certificates, also with an encrypted key or from 
   await using first = await start(0)
   await using second = await start(1)
   await using third = await start(2)
-  await using admin = new Admin({ namesrvAddr: network.nameServerAddress, tls: CLIENT, onError: () => undefined })
+  await using admin = new Admin({ namesrvAddr: network.nameServerAddress, tls: CLIENT })
   await admin.start()
   for (const { brokerAddress } of [first, second, third])
     await until(`${brokerAddress} is ready`, async () => (await admin.replicas.readiness(brokerAddress)).ready)

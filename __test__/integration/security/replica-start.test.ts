@@ -6,11 +6,14 @@ import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { hasFollowed, hasHadSlave, knownSecurity } from '../../../ts/data-directory/replica.js'
 import { type Server, type ServerOptions, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { SMALL_FILES } from '../../support/servers/retention.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const AUTH = { auth: { admin: keyOf('root') } }
 const ROOT_ENV = { ROCKETMQ_ACCESS_KEY: 'root', ROCKETMQ_SECRET_KEY: keyOf('root').secretKey }

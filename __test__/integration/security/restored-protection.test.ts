@@ -8,12 +8,15 @@ import { Catalog } from '../../../ts/backup/catalog.js'
 import { openRepository } from '../../../ts/backup/open.js'
 import { Admin, type AdminOptions, type ServerOptions, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { ACCESS_DENIED, allowInFile } from '../../support/background-errors.js'
 import { Cli, succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { SMALL_FILES } from '../../support/servers/retention.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(ACCESS_DENIED)
 
 const ROOT_ENV = { ROCKETMQ_ACCESS_KEY: 'root', ROCKETMQ_SECRET_KEY: keyOf('root').secretKey }
 const STRANGER = { tls: { rejectUnauthorized: false } }
@@ -39,7 +42,7 @@ const start = (options: ServerOptions) => startServer({ config: SMALL_FILES, ...
 const tryStart = (options: ServerOptions) => start(options).then(server => server.shutdown())
 
 async function changeNameServer(namesrvAddr: string, options: Partial<AdminOptions>): Promise<void> {
-  await using admin = new Admin({ namesrvAddr, onError: () => undefined, ...options })
+  await using admin = new Admin({ namesrvAddr, ...options })
   await admin.start()
   await admin.nameServers.setValue('ORDER_TOPIC_CONFIG', 'Orders', 'other:1')
 }

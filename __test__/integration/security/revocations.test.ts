@@ -7,8 +7,11 @@ import { Relay } from '../../../ts/cluster/relay.js'
 import { examineClusterState } from '../../../ts/doctor/cluster-state.js'
 import { Admin, PushConsumer, type Server, startServer } from '../../../ts/index.js'
 import { PORT_STRIDE } from '../../../ts/native.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const ADMIN = { accessKey: 'admin', secretKey: 'of the administrator' }
 const NODES = { accessKey: 'nodes', secretKey: 'of the nodes' }
@@ -64,7 +67,7 @@ it('a change of users does not wait for a name server that hangs', async () => {
   await once(hanging, 'listening')
   try {
     const namesrvAddr = `${server.nameServerAddress};127.0.0.1:${(hanging.address() as AddressInfo).port}`
-    await using admin = new Admin({ namesrvAddr, credentials: ADMIN, onError: () => undefined })
+    await using admin = new Admin({ namesrvAddr, credentials: ADMIN })
     await admin.start()
     await until('it has found the one that responds', () => admin.brokers.list())
     const asked = (): number => sockets.reduce((sum, socket) => sum + socket.bytesRead, 0)
@@ -72,7 +75,7 @@ it('a change of users does not wait for a name server that hangs', async () => {
     assert.deepEqual((await admin.access.createUser('shop', { password })).outdatedBrokers, [])
     assert.equal(asked(), askedBefore)
 
-    await using byAddress = new Admin({ namesrvAddr: namesrvAddr.split(';')[1]!, credentials: ADMIN, onError() {} })
+    await using byAddress = new Admin({ namesrvAddr: namesrvAddr.split(';')[1]!, credentials: ADMIN })
     await byAddress.start()
     await byAddress.access.deleteUser('shop', { brokers: [server.brokerAddress] })
     assert.equal(asked(), askedBefore)
@@ -129,7 +132,7 @@ describe('a revocation in a cluster with cut links', () => {
         network.startNode({ ...plan, ...options, config: { ...plan.config, advertisedPort: plan.port + TO_RELAY } })
       )
     )
-    admin = new Admin({ namesrvAddr: network.nameServerAddress, credentials: ADMIN, onError: () => undefined })
+    admin = new Admin({ namesrvAddr: network.nameServerAddress, credentials: ADMIN })
     await admin.start()
   })
 
@@ -155,7 +158,7 @@ describe('a revocation in a cluster with cut links', () => {
 
   async function accepts(address: string, accessKey: string): Promise<boolean> {
     const credentials = { accessKey, secretKey: password }
-    await using user = new Admin({ namesrvAddr: network.nameServerAddress, credentials, onError: () => undefined })
+    await using user = new Admin({ namesrvAddr: network.nameServerAddress, credentials })
     await user.start()
     return await user.brokers.runtime(address).then(
       () => true,

@@ -14,10 +14,13 @@ import {
   SimpleConsumer,
   startServer
 } from '../../../ts/index.js'
+import { ACCESS_DENIED, LISTENER_FAILURE, NOT_FOUND, allow, allowInFile } from '../../support/background-errors.js'
 import { Cli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(NOT_FOUND, ACCESS_DENIED)
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret "with\\ ü' }
 const SHOP = { accessKey: 'shop', secretKey: 'shop-secret' }
@@ -51,7 +54,11 @@ describe('a secured server', () => {
     await using producer = new Producer({ ...connection, producerGroup: 'shop' })
     await producer.start()
     await producer.send({ topic: 'Orders', body: 'first' })
-    await using consumer = new PushConsumer({ ...connection, consumerGroup: 'billing', onError: () => undefined })
+    await using consumer = new PushConsumer({
+      ...connection,
+      consumerGroup: 'billing',
+      onError: allow(LISTENER_FAILURE)
+    })
     let attempts = 0
     consumer.subscribe('Orders')
     consumer.eachMessage(() => assert.ok(++attempts > 1))

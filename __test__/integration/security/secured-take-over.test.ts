@@ -6,11 +6,14 @@ import { describe, it } from 'node:test'
 import { readRecord, updateRecord } from '../../../ts/data-directory/record.js'
 import { knownSecurity } from '../../../ts/data-directory/replica.js'
 import { startServer } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { succeeds } from '../../support/cli.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { Site } from '../../support/servers/site.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const SECURED = {
   groups: 2,

@@ -3,9 +3,12 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { ACCESS_DENIED, allowInFile } from '../../support/background-errors.js'
 import { GrpcClient, message } from '../../support/clients/grpc.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+
+allowInFile(ACCESS_DENIED)
 
 type Setup = Awaited<ReturnType<typeof setUpSecured>>
 type Properties = Record<string, unknown>

@@ -13,6 +13,7 @@ import { Compressor } from '../../../ts/message/compressor.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { parseTls } from '../../../ts/remoting/tls-settings.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { bodiesIn, storedIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -21,6 +22,8 @@ import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
 import { TlsBalancer, bindingOf, connectWithTls, onFrames } from '../helpers/tls-balancer.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const SEND_MESSAGES = 21023
 const SENDS = new Set<number>([RequestCode.SEND_MESSAGE_V2, SEND_MESSAGES])
@@ -31,7 +34,7 @@ const SHOP = { accessKey: 'shop', secretKey: 'shop-secret', securityToken: TOKEN
 const BANK = { accessKey: 'bank', secretKey: 'bank-secret', securityToken: TOKEN }
 const ORDER = { topic: 'Orders', body: 'order' }
 const PAYMENT = { topic: 'Payments', body: 'payment' }
-const PATIENT = { sendMsgTimeout: 30_000, onError: () => undefined }
+const PATIENT = { sendMsgTimeout: 30_000 }
 
 const order = (body: string) => ({ topic: 'Orders', body })
 
@@ -60,7 +63,7 @@ async function setUp(t: TestContext, { endsTls = false } = {}) {
   })
   balancer.target = Number(server.brokerAddress.split(':')[1])
   const tls = { ca: tlsFixture('ca.pem') }
-  const admin = new Admin({ namesrvAddr: server.nameServerAddress, tls, credentials: ROOT, onError: () => undefined })
+  const admin = new Admin({ namesrvAddr: server.nameServerAddress, tls, credentials: ROOT })
   t.after(async () => {
     await admin.shutdown()
     await server.shutdown()
@@ -251,7 +254,7 @@ describe('a cluster with TLS', () => {
     })
     // The nodes' certificates are self-signed.
     const tls = { rejectUnauthorized: false }
-    const client = { namesrvAddr: network.nameServerAddress, tls, credentials: ROOT, onError: () => undefined }
+    const client = { namesrvAddr: network.nameServerAddress, tls, credentials: ROOT }
     await using admin = new Admin(client)
     await admin.start()
     await until('it is ready', async () => (await admin.replicas.readiness(servers[0]!.brokerAddress)).ready)

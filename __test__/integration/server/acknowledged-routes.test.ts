@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient } from '../../support/clients/grpc.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 /** The latency of the link, so that a registration is slower than a client's lookup. No test waits for this time. */
 const DISTANCE_MS = 50
@@ -34,7 +37,7 @@ async function setUp(t: TestContext) {
   const [used, other] = [await distantNameServer(), await distantNameServer()]
   const broker = await startServer({ nameServers: [used.address, other.address], grpcPort: 0 })
   const server = { nameServerAddress: used.nameServer.address }
-  const producer = await startProducer(server, { retryTimesWhenSendFailed: 0, onError: () => undefined })
+  const producer = await startProducer(server, { retryTimesWhenSendFailed: 0 })
   const admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
   t.after(async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Admin, startServer } from '../../../ts/index.js'
+import '../../support/background-errors.js'
 
 it("a broker takes its container's limit for the size of its memory", async t => {
   const memoryOf = async (limit: number | undefined): Promise<number> => {

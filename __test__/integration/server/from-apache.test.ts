@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { Admin, type ServerOptions, SimpleConsumer, startCluster, startServer } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { NOT_FOUND, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
@@ -12,6 +13,8 @@ import { bodiesIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, NOT_FOUND)
 
 const topic = 'Orders'
 

@@ -11,6 +11,7 @@ import { MessageStore, NameServer, type ServerOptions, startCluster, startServer
 import { compressAsync } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { Cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient, message } from '../../support/clients/grpc.js'
@@ -18,6 +19,8 @@ import { FakeCluster, FakeServer, reply } from '../../support/fakes/fake-server.
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const ADDON = join(repositoryRoot(), 'loader', 'binding.js')
 const REQUIRE_ADDON = `require(${JSON.stringify(ADDON)})`

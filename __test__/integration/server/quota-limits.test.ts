@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
-import { type SendError, Admin, startCluster, startServer } from '../../../ts/index.js'
+import { type SendError, startCluster, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TestConsumer, numbered, sendTexts, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient, message } from '../../support/clients/grpc.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -14,14 +15,9 @@ import { keyOf } from '../../support/servers/secured-setup.js'
 import { untilMastersAreSpread } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
 
-const onError = () => undefined
-const padded = (count: number) => numbered('m', count).map(text => text.padEnd(1_000))
+allowInFile(OUTAGE, /heartbeat to .*QUOTA max/)
 
-async function startAdmin(options: ConstructorParameters<typeof Admin>[0]) {
-  const admin = new Admin({ onError, ...options })
-  await admin.start()
-  return admin
-}
+const padded = (count: number) => numbered('m', count).map(text => text.padEnd(1_000))
 
 describe('the size of a topic', () => {
   it('refuses sends until a purge makes room', async () => {
@@ -43,7 +39,7 @@ describe('the size of a topic', () => {
   it('drops the oldest messages on request, which needs Delete', async () => {
     await using teams = await setUpTeams(['Orders'])
     await teams.addUser('operator', 'Allow Get,List,Update Cluster:*')
-    await using operator = await startAdmin(teams.as('operator'))
+    await using operator = await startAdmin(teams.server, teams.as('operator'))
     const settings = { maxBytes: 5_000, whenFull: 'dropOldest' } as const
     await assert.rejects(operator.quotas.set({ topic: 'Orders' }, settings), /no policy allows Delete/)
     await teams.admin.quotas.set({ topic: 'Orders' }, settings)
@@ -66,8 +62,8 @@ describe('what a user creates', () => {
       await teams.admin.quotas.set({ defaultUser: true }, { maxTopics: 2 })
     }
     await using server = await startServer({ dataDir: directory.path, grpcPort: 0, auth: { admin: keyOf('root') } })
-    const as = (user: string) => ({ namesrvAddr: server.nameServerAddress, credentials: keyOf(user), onError })
-    await using shop = await startAdmin(as('shop'))
+    const as = (user: string) => ({ namesrvAddr: server.nameServerAddress, credentials: keyOf(user) })
+    await using shop = await startAdmin(server, as('shop'))
     const created = await Promise.allSettled(['A', 'B', 'C'].map(topic => shop.topics.create(topic)))
     assert.equal(created.filter(({ status }) => status === 'fulfilled').length, 1)
     await using producer = await startProducer(server, as('shop'))
@@ -78,9 +74,9 @@ describe('what a user creates', () => {
       quota: 'maxTopics'
     })
     await shop.topics.update('First', { readQueueNums: 8, writeQueueNums: 8 })
-    await using bank = await startAdmin(as('bank'))
+    await using bank = await startAdmin(server, as('bank'))
     await bank.topics.create('OfBank')
-    await using root = await startAdmin(as('root'))
+    await using root = await startAdmin(server, as('root'))
     await root.topics.delete('First')
     await root.topics.create('First')
     await shop.topics.create('Third')
@@ -97,7 +93,7 @@ describe('what a user creates', () => {
     await until('it is told', () => errors.some(text => text.includes('[QUOTA maxGroups]')))
     using grpc = new GrpcClient(teams.server.grpcAddress!, keyOf('shop'))
     assert.equal((await grpc.receive('Orders', 'third')).code, 'FORBIDDEN')
-    await using shop = await startAdmin(teams.as('shop'))
+    await using shop = await startAdmin(teams.server, teams.as('shop'))
     await assert.rejects(shop.groups.create('fourth'), { quota: 'maxGroups' })
     await using root = await teams.producer('root')
     await root.send({ topic: 'Orders', body: 'x' })
@@ -117,7 +113,7 @@ describe('what a user creates', () => {
   it('counts schedules', async () => {
     await using teams = await setUpTeams(['Jobs'])
     await teams.admin.quotas.set({ user: 'shop' }, { maxSchedules: 1 })
-    await using shop = await startAdmin(teams.as('shop'))
+    await using shop = await startAdmin(teams.server, teams.as('shop'))
     const settings = { everyMs: 60_000, message: { topic: 'Jobs', body: 'x' } }
     for (const _ of [1, 2]) await shop.schedules.set('first', settings)
     await assert.rejects(shop.schedules.set('second', settings), { quota: 'maxSchedules' })
@@ -157,8 +153,8 @@ describe('setting a quota', () => {
     const log: string[] = []
     await using teams = await setUpTeams([], { onEvent: line => log.push(line) })
     await teams.addUser('operator', 'Allow Get,List,Update Cluster:*')
-    await using operator = await startAdmin(teams.as('operator'))
-    await using shop = await startAdmin(teams.as('shop'))
+    await using operator = await startAdmin(teams.server, teams.as('operator'))
+    await using shop = await startAdmin(teams.server, teams.as('shop'))
     await operator.quotas.set({ user: 'shop' }, { maxTopics: 1, maxGroups: 2 })
     await operator.quotas.set({ user: 'shop' }, { maxGroups: null, maxSchedules: Infinity })
     await assert.rejects(shop.quotas.delete({ user: 'shop' }), /no policy allows Update/)
@@ -182,7 +178,7 @@ describe('setting a quota', () => {
     await assert.rejects(quotas.set({ topic: 'T' }, { maxBytes: 0 }), /maxBytes must be a whole number from 1/)
     await assert.rejects(quotas.set({ user: 'shop', topic: 'T' }, { maxTopics: 1 }), /a quota is for/)
     await using open = await startServer()
-    await using admin = await startAdmin({ namesrvAddr: open.nameServerAddress })
+    await using admin = await startAdmin(open)
     await assert.rejects(admin.quotas.set({ defaultUser: true }, { maxTopics: 1 }), /authenticationEnabled=true/)
     assert.deepEqual(await quotas.list(), [])
   })
@@ -213,7 +209,7 @@ describe('setting a quota', () => {
 describe('quotas in a cluster', () => {
   it('reach every replica group, count forwarded sends, and survive a failover', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
-    await using admin = await startAdmin({ namesrvAddr: cluster.nameServerAddress })
+    await using admin = await startAdmin(cluster)
     await admin.topics.create('Orders')
     await admin.quotas.set({ topic: 'Orders' }, { maxBytes: 1 }, { brokers: ['broker-b'] })
     await until('both have it', async () => (await admin.quotas.list())[0]?.brokers.length === 2)
@@ -240,7 +236,7 @@ describe('quotas in a cluster', () => {
       directory[Symbol.dispose]()
     })
     const as = (user: string) => ({ namesrvAddr: network.nameServerAddress, credentials: keyOf(user) })
-    await using root = await startAdmin(as('root'))
+    await using root = await startAdmin(network, as('root'))
     for (const { brokerAddress } of servers)
       await until('it is ready', async () => (await root.replicas.readiness(brokerAddress)).ready)
     await untilMastersAreSpread(root)
@@ -250,7 +246,7 @@ describe('quotas in a cluster', () => {
       { resource: 'Cluster:*', actions: ['Get'], decision: 'Allow' }
     ])
     await root.quotas.set({ user: 'shop' }, { maxTopics: 2 })
-    await using shop = await startAdmin(as('shop'))
+    await using shop = await startAdmin(network, as('shop'))
     await shop.topics.create('A')
     await shop.topics.create('B', {}, { brokers: ['broker-b'] })
     const isCounted = async () => (await root.quotas.usage()).filter(({ used }) => used === 2).length === 2

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { Admin, type SendError, SimpleConsumer, startServer } from '../../../ts/index.js'
+import { OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient, message } from '../../support/clients/grpc.js'
@@ -11,6 +12,8 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { durationOf, setUpTeams, usageOf } from '../../support/servers/quotas.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const KIB = Buffer.alloc(1024, 'x')
 
@@ -178,7 +181,12 @@ describe('a rate of sends', { concurrency: 3 }, () => {
 
   it("does not count traces against the application's rate", async () => {
     await using teams = await setUpTeams(['Orders', 'Traces'])
-    const tracing = { enableTrace: true, traceTopic: 'Traces', traceMsgBatchNum: 1 }
+    const tracing = {
+      enableTrace: true,
+      traceTopic: 'Traces',
+      traceMsgBatchNum: 1,
+      onError: allow(/sending message trace.*QUOTA/)
+    }
     await teams.admin.quotas.set({ user: 'shop' }, { sendBytesPerSecond: 1 })
     await using bank = await teams.producer('bank')
     await bank.send({ topic: 'Orders', body: 'paid' })
@@ -236,11 +244,11 @@ describe('a rate of sends', { concurrency: 3 }, () => {
 
   it('acknowledges the slowed sends when the broker stops', async () => {
     await using server = await startServer()
-    await using admin = new Admin({ namesrvAddr: server.nameServerAddress, onError: () => undefined })
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     await admin.topics.create('Orders')
     await admin.quotas.set({ topic: 'Orders' }, { sendBytesPerSecond: 1 })
-    await using producer = await startProducer(server, { onError: () => undefined, retryTimesWhenSendFailed: 0 })
+    await using producer = await startProducer(server, { retryTimesWhenSendFailed: 0 })
     const slowed = producer.send({ topic: 'Orders', body: KIB })
     await until('it is stored', async () => (await admin.topics.storage('Orders')).messages === 1)
     await server.shutdown()

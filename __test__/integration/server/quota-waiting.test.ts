@@ -9,7 +9,6 @@ import { usageOf } from '../../support/servers/quotas.js'
 import { DAY_MS, createTopic } from '../../support/servers/retention.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
 const topic = 'Reminders'
 const REFUSED = { quota: 'maxBytes' }
 /** The size of a body. Its record is less than a tenth larger. */
@@ -23,9 +22,9 @@ let producer: Producer
 
 async function start(): Promise<void> {
   server = await startServer({ clock, dataDir: directory.path, metricsPort: 0, config: { recallMessageEnable: true } })
-  admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+  admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
-  producer = await startProducer(server, { onError, compressMsgBodyOverHowmuch: 2 * UNIT })
+  producer = await startProducer(server, { compressMsgBodyOverHowmuch: 2 * UNIT })
 }
 
 async function stop(): Promise<void> {
@@ -107,8 +106,7 @@ describe('a topic with a size quota', () => {
     await using transactions = new TransactionProducer({
       namesrvAddr: server.nameServerAddress,
       producerGroup: 'shop',
-      transactionListener: { checkLocalTransaction: () => 'UNKNOWN' },
-      onError
+      transactionListener: { checkLocalTransaction: () => 'UNKNOWN' }
     })
     await transactions.start()
     for (const outcome of ['UNKNOWN', 'ROLLBACK_MESSAGE', 'COMMIT_MESSAGE'] as const)

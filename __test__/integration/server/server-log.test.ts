@@ -5,11 +5,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { Admin } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const data = mkdtempSync(join(tmpdir(), 'rocketmq-log-'))
 after(() => rmSync(data, { recursive: true, force: true }))

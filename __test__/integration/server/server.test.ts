@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { inspect, promisify } from 'node:util'
 import { Broker, NameServer, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePorts } from '../../support/ports.js'
@@ -14,6 +15,8 @@ import { repositoryRoot } from '../../support/repository.js'
 import { NativeServer } from '../../support/servers/native-server.js'
 import { until } from '../../support/until.js'
 import { heldIn, onLinux } from '../helpers/held-files.js'
+
+allowInFile(OUTAGE)
 
 const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1))
 
@@ -278,9 +281,8 @@ describe('a server that is restarted under its clients', () => {
     const options = { dataDir: directory.path, ...(await freePorts()) }
     let server = await startServer(options)
     try {
-      const quiet = { onError: () => undefined }
-      await using producer = await startProducer(server, quiet)
-      await using consumer = await TestConsumer.start(server, { topic, ...quiet })
+      await using producer = await startProducer(server)
+      await using consumer = await TestConsumer.start(server, { topic })
       await sendTexts(producer, topic, numbered('before', 10))
       await consumer.untilReceived(10)
       await server.shutdown()

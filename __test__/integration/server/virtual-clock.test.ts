@@ -3,8 +3,11 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { Admin, InvalidArgumentError, VirtualClock, startServer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { RetryClock } from '../helpers/retry-clock.js'
+
+allowInFile(OUTAGE)
 
 describe('a server with a virtual clock', () => {
   it('delivers a delayed message when its time has come', async () => {

@@ -13,6 +13,7 @@ import {
   startCluster,
   startServer
 } from '../../../ts/index.js'
+import { OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -21,17 +22,19 @@ import { SMALL_FILES, bodiesOf, createTopic } from '../../support/servers/retent
 import { until } from '../../support/until.js'
 import { flipBit, hasText } from '../helpers/damage.js'
 
-const [topic, onError] = ['Payments', (): void => undefined]
+allowInFile(OUTAGE)
+
+const topic = 'Payments'
 const [before, victim, after] = ['pay 1049', 'pay 1050', 'pay 1051']
 /** Then a message has all its checksums once it is acknowledged. */
 const config = { flushDiskType: 'SYNC_FLUSH' } as const
 const logOf = ({ dataDir }: ClusterNode): string => join(dataDir, 'commitlog')
 
 async function fill(server: Server | Cluster): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+  const admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
   await createTopic(admin, topic)
-  await using producer = await startProducer(server, { onError, sendMsgTimeout: 20_000 })
+  await using producer = await startProducer(server, { sendMsgTimeout: 20_000 })
   await sendTexts(producer, topic, [before])
   await producer.send({ topic, body: victim, properties: { account: 'DE-1234' } })
   await sendTexts(producer, topic, [after])
@@ -58,7 +61,7 @@ describe('a flipped bit', () => {
     await using cluster = await startCluster({ config, onEvent: line => events.push(line) })
     await using _ = await fill(cluster)
     const isRepaired = flipBit(logOf(await cluster.master()), 'DE-1234')
-    await using consumer = await TestConsumer.start(cluster, { topic, onError })
+    await using consumer = await TestConsumer.start(cluster, { topic, onError: allow(/is being repaired/) })
     const received = await consumer.untilReceived(3)
     assert.equal(received.find(({ body }) => `${body}` === victim)?.properties.get('account'), 'DE-1234')
     assert.ok(isRepaired())
@@ -137,7 +140,7 @@ describe('a flipped bit', () => {
     await until('it is reported', () =>
       events.some(line => /no good copy .*\(messages 1 to 2 in queue 0 of topic Payments\)/.test(line))
     )
-    await using producer = await startProducer(server, { onError })
+    await using producer = await startProducer(server)
     assert.equal(Number((await producer.send({ topic, body: 'new' })).queueOffset), 3)
   })
 
@@ -146,16 +149,16 @@ describe('a flipped bit', () => {
     const [running, dataDir] = [join(directory.path, 'running'), join(directory.path, 'crashed')]
     {
       await using server = await startServer({ dataDir: running, config: { ...config, ...SMALL_FILES } })
-      await using admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+      await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
       await admin.start()
       await admin.topics.create(topic, { attributes: { 'message.type': 'LITE' } })
-      await using producer = await startProducer(server, { onError, sendMsgTimeout: 20_000 })
+      await using producer = await startProducer(server, { sendMsgTimeout: 20_000 })
       for (const body of [before, victim]) await producer.send({ topic, liteTopic: 'session', body })
       copyAsCrashed(running, dataDir)
     }
     flipBit(join(dataDir, 'commitlog'), victim)
     await using server = await startServer({ dataDir, config: SMALL_FILES })
-    await using producer = await startProducer(server, { onError, sendMsgTimeout: 20_000 })
+    await using producer = await startProducer(server, { sendMsgTimeout: 20_000 })
     await producer.send({ topic, liteTopic: 'session', body: after })
     const [errors, bodies]: [Error[], string[]] = [[], []]
     const options = { namesrvAddr: server.nameServerAddress, onError: (error: Error) => errors.push(error) }
@@ -184,10 +187,10 @@ describe('a flipped bit', () => {
     const message = { topic, liteTopic: 'session', body: victim, deduplicationId: 'order-1' }
     {
       await using server = await startServer({ dataDir: directory.path })
-      await using admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+      await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
       await admin.start()
       await admin.topics.create(topic, { attributes: { 'message.type': 'LITE' } })
-      await using producer = await startProducer(server, { onError, sendMsgTimeout: 20_000 })
+      await using producer = await startProducer(server, { sendMsgTimeout: 20_000 })
       await producer.send(message)
       await producer.send({ topic, liteTopic: 'session', body: after })
       // A stop writes the indexes to files once the log has grown by 16 MiB.
@@ -200,7 +203,7 @@ describe('a flipped bit', () => {
     const events: string[] = []
     await using server = await startServer({ dataDir: directory.path, onEvent: line => events.push(line) })
     await until('both are repaired', () => events.filter(line => line.includes('restored from the log')).length === 2)
-    await using producer = await startProducer(server, { onError })
+    await using producer = await startProducer(server)
     assert.equal((await producer.send(message)).duplicate, true)
     const [options, bodies] = [{ namesrvAddr: server.nameServerAddress, topic, liteTopic: 'session' }, [] as string[]]
     for await (const { body } of follow({ ...options, from: 'first' })) if (bodies.push(`${body}`) === 2) break

@@ -7,7 +7,6 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { DAY_MS, SMALL_FILES, bodiesOf, createTopic, filesIn, fillLogFile } from '../../support/servers/retention.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
 /** No disk has so much free, so all but the last log file are deleted from a minute after the start on. */
 const FULL_DISK = { diskMinFreeBytes: 2 ** 52 }
 const TEXTS = numbered('order-', 10)
@@ -26,9 +25,9 @@ async function start(config: object): Promise<void> {
     config: { ...SMALL_FILES, cleanResourceInterval: 200, deleteCommitLogFilesInterval: 1, ...config },
     onEvent: line => events.push(line)
   })
-  admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+  admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
-  producer = await startProducer(server, { onError })
+  producer = await startProducer(server)
 }
 
 async function stop(): Promise<void> {
@@ -89,7 +88,7 @@ describe('a flooded disk', () => {
     await stop()
     await start(FULL_DISK)
     {
-      await using consumer = await TestConsumer.start(server, { topic: 'Orders', onError })
+      await using consumer = await TestConsumer.start(server, { topic: 'Orders' })
       await consumer.untilReceived(TEXTS.length)
       assert.deepEqual(consumer.bodies, TEXTS)
     }
@@ -107,8 +106,7 @@ describe('a flooded disk', () => {
     await using _ = await TestConsumer.start(server, {
       topic: 'Broadcast',
       messageModel: 'BROADCASTING',
-      localOffsetStoreDir: directory.path,
-      onError
+      localOffsetStoreDir: directory.path
     })
     await flood()
     assert.deepEqual([await bodiesOf(admin, 'Lagging'), await bodiesOf(admin, 'Broadcast')], [texts, texts])

@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type MessageExt, TransactionProducer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TextConsumer } from '../../support/clients/text-consumer.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { NativeServer } from '../../support/servers/native-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const ROUNDS = 6
 /** Another one kills at other moments. */
@@ -103,15 +106,13 @@ async function withClients(
     producerGroup: 'waiting',
     transactionListener: { checkLocalTransaction: message => outcome(message.body.toString()) },
     topics: [TOPIC],
-    retryTimesWhenSendFailed: 0,
-    onError: () => undefined
+    retryTimesWhenSendFailed: 0
   })
   await producer.start()
   await producer.send({ topic: TOPIC, body: 'creates the topic' })
   await using _ = await TextConsumer.start(nameServer, TOPIC, {
     listener: messages => load.consume(messages),
-    persistConsumerOffsetInterval: 100,
-    onError: () => undefined
+    persistConsumerOffsetInterval: 100
   })
   await work(producer)
 }

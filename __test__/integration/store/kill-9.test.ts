@@ -2,12 +2,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Producer } from '../../../ts/index.js'
+import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodyOf, crcOf } from '../../support/clients/bodies.js'
 import type { SentRow } from '../../support/clients/client.js'
 import { NativeClient, sentRow } from '../../support/clients/native-client.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { NativeServer } from '../../support/servers/native-server.js'
 import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE)
 
 const ROUNDS = 20
 const SENDERS = 32

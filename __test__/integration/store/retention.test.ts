@@ -16,6 +16,7 @@ import {
   VirtualClock,
   startServer
 } from '../../../ts/index.js'
+import { EXPIRED, allow } from '../../support/background-errors.js'
 import { ask, startConsole } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
@@ -34,8 +35,6 @@ import {
 } from '../../support/servers/retention.js'
 import { until } from '../../support/until.js'
 
-const onError = (): void => undefined
-
 let directory: TemporaryDirectory
 let clock: VirtualClock
 let events: string[]
@@ -53,9 +52,9 @@ async function start(config = brokerConfig): Promise<void> {
     config: { ...config, enablePropertyFilter: true },
     onEvent: line => events.push(line)
   })
-  admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+  admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
-  producer = await startProducer(server, { onError })
+  producer = await startProducer(server)
 }
 
 async function stop(): Promise<void> {
@@ -114,12 +113,12 @@ async function runOnStore(name: string, ...flags: string[]): Promise<string> {
   return command.stdout
 }
 
-async function startPopping(topic: string, consumerGroup: string): Promise<SimpleConsumer> {
+async function startPopping(topic: string, consumerGroup: string, onError = allow()): Promise<SimpleConsumer> {
   const consumer = new SimpleConsumer({
     namesrvAddr: server.nameServerAddress,
     consumerGroup,
-    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-    onError
+    onError,
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
   })
   consumer.subscribe(topic)
   await consumer.start()
@@ -152,8 +151,7 @@ async function deadLetter(names: string[]): Promise<void> {
     topic: 'Orders',
     consumerGroup: 'billing',
     maxReconsumeTimes: 0,
-    listener: () => 'RECONSUME_LATER',
-    onError
+    listener: () => 'RECONSUME_LATER'
   })
   await until('they are dead letters', async () => (await admin.messages.countDeadLetters('billing')) === names.length)
 }
@@ -215,7 +213,7 @@ describe('a retention that is shorter than that of the log', () => {
   })
 
   it('does not redeliver a message that expired in flight, and reports it', async () => {
-    await using consumer = await startPopping('Short', 'workers')
+    await using consumer = await startPopping('Short', 'workers', allow(EXPIRED))
     assert.deepEqual(await pop(consumer, 2 * HOUR_MS), ['a', 'b', 'c'])
     clock.advance(HOUR_MS)
     await untilBodies('Short', [])

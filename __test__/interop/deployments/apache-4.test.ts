@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, NotSupportedError } from '../../../ts/index.js'
+import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { untilDispatched } from '../../support/clients/topics.js'
@@ -13,6 +14,8 @@ import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
 import { consumerGuarantees } from '../../support/checks/consumer-guarantees.js'
+
+allowInFile(NOT_FOUND)
 
 describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
   const home = new TemporaryDirectory()

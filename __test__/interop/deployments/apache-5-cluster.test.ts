@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, MessageQueue, NotSupportedError } from '../../../ts/index.js'
+import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { itManagesAccess } from '../../support/checks/access-commands.js'
 import { Cli, cli } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
@@ -15,6 +16,8 @@ import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-se
 import { PEER_JVM_FLAGS, proxyClassPath } from '../helpers/java-peer.js'
 import { tlsFlags } from '../helpers/secured-flags.js'
 import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
+
+allowInFile(OUTAGE, ACCESS_DENIED)
 
 const ROOT = { accessKey: 'root', secretKey: 'the-secret-of-root' }
 const APP = { accessKey: 'app', secretKey: 'the-secret-of-app' }

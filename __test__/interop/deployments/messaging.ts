@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Admin, AdminOptions } from '../../../ts/index.js'
 import { LitePullConsumer, PushConsumer, TransactionProducer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer, numbered, repetitive, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -29,7 +30,7 @@ export const QUICK_BROKER = {
 }
 
 /** Options for a JVM that has just started on a busy machine. */
-export const PATIENT = { mqClientApiTimeout: 20_000, onError: () => undefined }
+export const PATIENT = { mqClientApiTimeout: 20_000 }
 
 /** Creates a topic of one queue, and waits for its route. */
 export async function createTopic({ admin, isProxy }: Deployment, topic: string, type = 'NORMAL'): Promise<string> {
@@ -78,7 +79,12 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
       const body = repetitive(2 * QUICK_BROKER.maxMessageSize)
       const { msgId } = await producer.send({ topic, body })
       const bodies: Buffer[] = []
-      await using consumer = new PushConsumer({ ...consuming, maxReconsumeTimes: 1, suspendCurrentQueueTimeMillis: 10 })
+      await using consumer = new PushConsumer({
+        ...consuming,
+        maxReconsumeTimes: 1,
+        suspendCurrentQueueTimeMillis: 10,
+        onError: allow(LISTENER_FAILURE)
+      })
       consumer.subscribe(topic)
       const failTwice = (message: { body: Buffer }): void => assert.ok(bodies.push(message.body) > 2)
       if (orderly) consumer.eachMessage(failTwice, { orderly })

@@ -43,9 +43,8 @@ export class Load {
     namesrvAddr: string,
     private readonly name = ''
   ) {
-    const common = { namesrvAddr, onError: () => undefined }
     this.#producer = new TransactionProducer({
-      ...common,
+      namesrvAddr,
       producerGroup: 'soak',
       sendMsgTimeout: 10_000,
       compressMsgBodyOverHowmuch: 1_000_000,
@@ -55,7 +54,7 @@ export class Load {
       }
     })
     this.#consumer = new PushConsumer({
-      ...common,
+      namesrvAddr,
       consumerGroup: 'soak',
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
     })

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Producer, PushConsumer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../background-errors.js'
 import { cli } from '../cli.js'
 import type { Cluster } from './administration.js'
 import { until } from '../until.js'
@@ -28,7 +29,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       consumerGroup: GROUP,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
       maxReconsumeTimes: 0,
-      onError: () => undefined
+      onError: allow(LISTENER_FAILURE)
     })
     consumer.subscribe(TOPIC)
     consumer.registerMessageListener(([message]) => {

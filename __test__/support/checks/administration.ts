@@ -10,6 +10,7 @@ import {
   PushConsumer,
   RouteError
 } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../background-errors.js'
 import { until } from '../until.js'
 
 /** A cluster of one broker. Asked for when the tests run. */
@@ -63,7 +64,7 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
         consumerGroup: GROUP,
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
         maxReconsumeTimes: 0,
-        onError: () => undefined
+        onError: allow(LISTENER_FAILURE)
       })
       member.subscribe(ORDERS, 'new || old')
       member.registerMessageListener(([message]) => {

@@ -1,8 +1,7 @@
 /** A backlog behind a link, and what a receiver must make of it. */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'
-import { Admin } from '../../../ts/index.js'
-import { startProducer } from '../clients/clients.js'
+import { startAdmin, startProducer } from '../clients/clients.js'
 import { MEMBERS, RECEIVERS, type ReceiverKind } from '../clients/receivers.js'
 import type { LinkShape } from '../network-link.js'
 import { TemporaryDirectory } from '../owned.js'
@@ -76,7 +75,7 @@ export class Backlog {
 
   async assertCommitted(): Promise<void> {
     if (!(this.kind in MEMBERS) || this.kind === 'broadcasting') return
-    await using admin = await startAdmin(this.server)
+    await using admin = await startAdmin(this.server.direct, { mqClientApiTimeout: PREPARATION_TIMEOUT_MS })
     assert.equal((await admin.groups.lag(TOPIC)).lag.toNumber(), 0)
   }
 
@@ -93,15 +92,9 @@ export class Backlog {
   }
 }
 
-async function startAdmin({ direct }: LinkedServer): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr: direct.nameServerAddress, mqClientApiTimeout: PREPARATION_TIMEOUT_MS })
-  await admin.start()
-  return admin
-}
-
 async function store(shape: LinkShape, isLite: boolean, { count, bodyBytes }: BacklogSize): Promise<LinkedServer> {
   const server = await startBehindLink(shape)
-  await using admin = await startAdmin(server)
+  await using admin = await startAdmin(server.direct, { mqClientApiTimeout: PREPARATION_TIMEOUT_MS })
   const queues = { readQueueNums: QUEUES, writeQueueNums: QUEUES }
   await admin.topics.create(TOPIC, { ...queues, ...(isLite && { attributes: { 'message.type': 'LITE' } }) })
   if (isLite) await admin.groups.create(TOPIC, { liteParent: TOPIC, liteMode: 'wildcard' })

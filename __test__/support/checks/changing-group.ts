@@ -131,7 +131,7 @@ export async function consumeThroughChanges({ nameServer, startBroker, groups: p
   let broker = await startBroker()
   try {
     await updateTopic(broker.port, { topic: TOPIC, perm: 6, queues: 4 })
-    const client = { namesrvAddr: nameServer, pollNameServerInterval: 200, onError: () => undefined }
+    const client = { namesrvAddr: nameServer, pollNameServerInterval: 200 }
     await using producer = new Producer({ ...client, producerGroup: 'changes' })
     await producer.start()
     const load = new Load(producer, { topic: TOPIC, bytes: BYTES, senders: 4, pauseMs: 2 })

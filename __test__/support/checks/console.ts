@@ -16,6 +16,7 @@ import type {
   TopicRow
 } from '../../../ts/console/types.js'
 import { Admin, type Producer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../background-errors.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../clients/clients.js'
 import { until } from '../until.js'
 
@@ -205,10 +206,10 @@ export function describeConsole(name: string, nameServer: () => string): void {
         topic,
         consumerGroup: group,
         maxReconsumeTimes: 0,
-        onError: () => undefined,
         listener: () => {
           if (isRefused) throw new Error('refused')
-        }
+        },
+        onError: allow(LISTENER_FAILURE)
       })
       await sendTexts(producer, topic, ['a', 'b', 'c'])
       const dead = await until('all are dead letters', async () => {

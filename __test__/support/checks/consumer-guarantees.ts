@@ -5,12 +5,11 @@ import { after, before, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MessageQueue, Producer, Server } from '../../../ts/index.js'
 import { Admin, PushConsumer } from '../../../ts/index.js'
+import { NOT_FOUND, RECREATED_TOPIC, UNACKNOWLEDGED, allow } from '../background-errors.js'
 import { TemporaryDirectory } from '../owned.js'
 import { until } from '../until.js'
 import { TestConsumer, numbered, repetitive, startProducer } from '../clients/clients.js'
 import { LONG_MS, poll, startPullConsumer, topicWith, untilHeld } from '../clients/pulling.js'
-
-const onError = (): void => undefined
 
 /** What consumers promise about offsets and dead letters, on our broker and on Apache's. Each group has its topic's name. */
 export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress'>): void {
@@ -71,7 +70,9 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
 
   it('a topic that is recreated during a pause is read from its first message', async () => {
     const [queue] = await topicWith(producer, 'Recreated', 1, ['old'])
-    await using consumer = await startPullConsumer(server(), 'Recreated')
+    await using consumer = await startPullConsumer(server(), 'Recreated', {
+      onError: allow(UNACKNOWLEDGED, NOT_FOUND, RECREATED_TOPIC)
+    })
     await poll(consumer, 1)
     await consumer.commit()
     consumer.pause([queue!])
@@ -98,7 +99,7 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
       consumerGroup: topic,
       messageModel: 'BROADCASTING',
       localOffsetStoreDir: directory.path,
-      onError
+      onError: allow(NOT_FOUND, RECREATED_TOPIC)
     })
     await member.untilReceived(1)
     member.consumer.unsubscribe(topic)
@@ -123,7 +124,7 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
         messageModel: 'BROADCASTING',
         localOffsetStoreDir: directory.path,
         persistConsumerOffsetInterval: 50,
-        onError: () => undefined
+        onError: allow(NOT_FOUND, RECREATED_TOPIC)
       })
     await topicWith(producer, topic, 1, ['old'])
     {
@@ -207,8 +208,7 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
       namesrvAddr: server().nameServerAddress,
       consumerGroup: 'LargeBody',
       maxReconsumeTimes: 1,
-      suspendCurrentQueueTimeMillis: 10,
-      onError
+      suspendCurrentQueueTimeMillis: 10
     })
     consumer.subscribe('LargeBody')
     consumer.eachMessage(() => 'SUSPEND_CURRENT_QUEUE_A_MOMENT', { orderly: true })

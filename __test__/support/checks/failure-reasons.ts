@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import type { MessageExt, Producer, PushConsumerOptions, Server } from '../../../ts/index.js'
 import { Admin, NonRetryableError, PushConsumer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../background-errors.js'
 import { until } from '../until.js'
 import { startProducer } from '../clients/clients.js'
 import { LONG_MS, topicWith } from '../clients/pulling.js'
@@ -40,7 +41,7 @@ export function failureReasons(server: () => Pick<Server, 'nameServerAddress'>, 
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
       mqClientApiTimeout: LONG_MS,
       retry: { backoff: 1 },
-      onError: () => undefined,
+      onError: allow(LISTENER_FAILURE, /recording the reason for a failure/),
       ...options
     })
     const listener = (message: MessageExt) => (carried.push(message.failure?.message), handler(message))

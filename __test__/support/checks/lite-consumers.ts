@@ -4,6 +4,7 @@ import { it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { LiteTopicConsumerOptions, LiteTopicListener } from '../../../ts/index.js'
 import { LiteTopicConsumer } from '../../../ts/index.js'
+import { allow } from '../background-errors.js'
 import { until } from '../until.js'
 import type { LiteServer } from './lite-topics.js'
 import { numbers, setUp, take } from './lite-topics.js'
@@ -88,7 +89,13 @@ export function liteConsumers(server: () => LiteServer, timeoutMs = 12_000): voi
   it('a call may outlast the invisible time, and a shutdown from the listener hands the rest over', async () => {
     await using t = await setUp(server())
     const seen: string[] = []
-    const options = { ...t.at, consumerGroup: await t.group(), invisibleTimeMs: 1_000 }
+    // Under load, a renewal may miss so short a time.
+    const options = {
+      ...t.at,
+      consumerGroup: await t.group(),
+      invisibleTimeMs: 1_000,
+      onError: allow(/invisible time/)
+    }
     await t.send('a', '0', '1', '2')
     await using first: LiteTopicConsumer = await startConsumer(options, async ({ body }) => {
       await pause(1_500)

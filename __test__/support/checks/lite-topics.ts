@@ -6,6 +6,7 @@ import type { FollowOptions, FollowedMessage, MessageExt } from '../../../ts/ind
 import { Admin, Producer, TransactionProducer, follow } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
+import '../background-errors.js'
 import { until } from '../until.js'
 
 export interface LiteServer {

@@ -5,6 +5,7 @@ import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type MessageExt, type Producer } from '../../../ts/index.js'
+import { LISTENER_FAILURE, allow } from '../background-errors.js'
 import { cli } from '../cli.js'
 import { TestConsumer, numbered, startProducer } from '../clients/clients.js'
 import { TemporaryDirectory } from '../owned.js'
@@ -67,11 +68,11 @@ export function describeMessageCommands(name: string, nameServer: () => string):
           topic,
           consumerGroup: topic,
           maxReconsumeTimes: 0,
-          onError: () => undefined,
           listener: ([message]) => {
             const body = String(message!.body)
             throw body.startsWith('price') ? new TypeError(`${body} is missing`) : new Error(`${body} is down`)
-          }
+          },
+          onError: allow(LISTENER_FAILURE)
         }
       )
       const ids: string[] = []

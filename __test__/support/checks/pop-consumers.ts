@@ -4,6 +4,7 @@ import { after, before, it } from 'node:test'
 import type { MessageExt, Producer, PushConsumerOptions, Server, SimpleConsumerOptions } from '../../../ts/index.js'
 import { Admin, NonRetryableError, PushConsumer, SimpleConsumer, jsonSerializer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { DELIVERY_LIMIT, LISTENER_FAILURE, UNREADABLE_BODY, allow } from '../background-errors.js'
 import { until } from '../until.js'
 import { gateway, numbered, repetitive, startProducer } from '../clients/clients.js'
 import { LONG_MS, topicWith } from '../clients/pulling.js'
@@ -37,8 +38,7 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
       consumerGroup,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
       mqClientApiTimeout: LONG_MS,
-      invisibleTimeMs: 600_000,
-      onError: () => undefined
+      invisibleTimeMs: 600_000
     }) as const
 
   async function simple<Value>(topic: string, options: Partial<SimpleConsumerOptions<Value>> = {}, expression = '*') {
@@ -53,7 +53,12 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
     handler: (message: MessageExt, signal: AbortSignal) => unknown,
     options: Partial<PushConsumerOptions> = {}
   ) {
-    const consumer = new PushConsumer({ ...common(topic), consumeMode: 'POP', ...options })
+    const consumer = new PushConsumer({
+      ...common(topic),
+      consumeMode: 'POP',
+      onError: allow(LISTENER_FAILURE),
+      ...options
+    })
     consumer.subscribe(topic, '*', async (message, { signal }) => void (await handler(message, signal)))
     await consumer.start()
     return consumer
@@ -94,7 +99,7 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
   it('changes the invisible time in both directions, and dead-letters a message that is never acknowledged', async () => {
     await topicWith(producer, 'PopChange', 1, ['longer', 'shorter'])
     await admin.groups.create('PopChange', { retryMaxTimes: 1 })
-    await using consumer = await simple('PopChange')
+    await using consumer = await simple('PopChange', { onError: allow(DELIVERY_LIMIT) })
     const [longer, shorter] = await receive(consumer, 2, 6_000)
     await Promise.all([consumer.changeInvisibleTime(longer!, 600_000), consumer.changeInvisibleTime(shorter!, 0)])
     const [again] = await receive(consumer, 1, 7_000)
@@ -121,7 +126,11 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
     ] as const) {
       await producer.send({ topic: 'ns%PopTyped', tags, body })
     }
-    await using consumer = await simple('PopTyped', { namespace: 'ns', deserializer: jsonSerializer<string>() }, 'Aa')
+    await using consumer = await simple(
+      'PopTyped',
+      { namespace: 'ns', deserializer: jsonSerializer<string>(), onError: allow(UNREADABLE_BODY) },
+      'Aa'
+    )
     for await (const message of consumer.messages()) {
       assert.deepEqual([message.topic, message.value], ['PopTyped', large])
       assert.equal((await consumer.health()).healthy, true)
@@ -163,7 +172,7 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
 
   it("an unacknowledged message of the group's retry topic is redelivered, and then becomes a dead letter", async () => {
     await topicWith(producer, 'PopReplay', 1, ['a'])
-    await using consumer = await simple('PopReplay', { retry: { attempts: 2 } })
+    await using consumer = await simple('PopReplay', { retry: { attempts: 2 }, onError: allow(DELIVERY_LIMIT) })
     await consumer.nack((await receive(consumer, 1))[0]!, { error: new NonRetryableError() })
     await deadLetters('PopReplay', 1)
     await admin.messages.replay('PopReplay', { onlyGroup: true })
@@ -265,7 +274,8 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
       ...common('PopStop'),
       consumeMode: 'POP',
       consumeThreadMax: 1,
-      consumeMessageBatchMaxSize: 2
+      consumeMessageBatchMaxSize: 2,
+      onError: allow(LISTENER_FAILURE)
     })
     first.subscribe('PopStop')
     first.registerMessageListener(([message], { signal }) => interrupted(message!, signal))

@@ -29,7 +29,7 @@ export async function sendThroughRestarts(
 ): Promise<void> {
   let broker = await start()
   try {
-    const client = { namesrvAddr: () => broker.nameServer, onError: () => undefined, sendMsgTimeout: 2_000 }
+    const client = { namesrvAddr: () => broker.nameServer, sendMsgTimeout: 2_000 }
     await using producer = new Producer({ ...client, producerGroup: 'restarts', ...options })
     await producer.start()
     const load = new Load(producer, { topic: TOPIC, senders: SENDERS, bytes: BYTES })

@@ -1,5 +1,7 @@
-/** Producers and consumers as the integration tests use them. */
+/** Producers, consumers and `Admin`s as the integration tests use them. */
 import {
+  Admin,
+  type AdminOptions,
   type MessageExt,
   type MessageListenerConcurrently,
   type MessageSelector,
@@ -9,6 +11,7 @@ import {
   type PushConsumerInit,
   type Server
 } from '../../../ts/index.js'
+import '../background-errors.js'
 import { until } from '../until.js'
 
 /** A producer that is started. */
@@ -19,6 +22,16 @@ export async function startProducer(
   const producer = new Producer({ namesrvAddr: server.nameServerAddress, producerGroup: 'producers', ...options })
   await producer.start()
   return producer
+}
+
+/** An `Admin` that is started. */
+export async function startAdmin(
+  server: Pick<Server, 'nameServerAddress'>,
+  options: Partial<AdminOptions> = {}
+): Promise<Admin> {
+  const admin = new Admin({ namesrvAddr: server.nameServerAddress, ...options })
+  await admin.start()
+  return admin
 }
 
 /** What a consumer is to do. */

@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib'
 import type { MessageExt, SendResult } from '../../../ts/index.js'
 import { LitePullConsumer, MessageQueue, Producer, PushConsumer } from '../../../ts/index.js'
+import '../background-errors.js'
 import { bodyOf } from './bodies.js'
 import type { Client, GroupMember, JoinRequest, ProduceRequest, ReceivedRow, SentRow, SerializeType } from './client.js'
 import { until } from '../until.js'

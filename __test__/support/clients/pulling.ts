@@ -7,6 +7,7 @@ import {
   type Producer,
   type Server
 } from '../../../ts/index.js'
+import { UNACKNOWLEDGED, allow } from '../background-errors.js'
 import { until } from '../until.js'
 
 /** Long enough that nothing is given only because time is over. */
@@ -35,7 +36,8 @@ export function newPullConsumer(
     namesrvAddr: server.nameServerAddress,
     consumerGroup,
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-    onError: () => undefined,
+    // Most tests end right after a poll.
+    onError: allow(UNACKNOWLEDGED),
     ...options
   })
 }

@@ -5,6 +5,7 @@ import {
   PushConsumer,
   type PushConsumerOptions
 } from '../../../ts/index.js'
+import '../background-errors.js'
 import { until } from '../until.js'
 
 /** How a consumer of texts is not like the others. */

@@ -13,7 +13,7 @@ import { until } from '../until.js'
 import { startProducer } from '../clients/clients.js'
 import { LONG_MS } from '../clients/pulling.js'
 
-export const QUIET = { onError: () => undefined, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
+export const FROM_FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
 
 export const portOf = ({ brokerAddress }: Server) => Number(brokerAddress.split(':')[1])
 
@@ -27,7 +27,13 @@ export async function setUp(topics: readonly string[], options: ServerOptions = 
   for (const topic of topics) await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
 
   async function join(consumerGroup: string, topic: string, filter = '*', more: Partial<SimpleConsumerOptions> = {}) {
-    const consumer = new SimpleConsumer({ namesrvAddr, consumerGroup, mqClientApiTimeout: LONG_MS, ...QUIET, ...more })
+    const consumer = new SimpleConsumer({
+      namesrvAddr,
+      consumerGroup,
+      mqClientApiTimeout: LONG_MS,
+      ...FROM_FIRST,
+      ...more
+    })
     consumer.subscribe(topic, filter)
     await consumer.start()
     return consumer

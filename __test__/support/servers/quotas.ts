@@ -11,8 +11,7 @@ export async function setUpTeams(topics: readonly string[], options: ServerOptio
   const as = (user: string, instanceName = user) => ({
     namesrvAddr: setup.namesrvAddr,
     credentials: keyOf(user),
-    instanceName: `${instanceName}-${setup.namesrvAddr.split(':')[1]}`,
-    onError: () => undefined
+    instanceName: `${instanceName}-${setup.namesrvAddr.split(':')[1]}`
   })
   const producer = (user: string, more: Partial<ProducerOptions> = {}) =>
     startProducer(setup.server, { ...as(user), ...more })

@@ -19,7 +19,7 @@ export const superUser = (name: string) => ({ password: keyOf(name).secretKey, u
 /** Whether the broker at `address` lets a user in, once it lets anybody in. */
 export async function accepts(cluster: Site, address: string, name: string, secretKey = keyOf(name).secretKey) {
   const credentials = { accessKey: name, secretKey }
-  await using user = new Admin({ namesrvAddr: cluster.nameServerAddress, credentials, onError: () => undefined })
+  await using user = new Admin({ namesrvAddr: cluster.nameServerAddress, credentials })
   await user.start()
   const verdict = await until(`${address} decides on ${name}`, () =>
     user.access.users({ brokers: [address] }).then(

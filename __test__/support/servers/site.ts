@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type AdminOptions } from '../../../ts/index.js'
+import '../background-errors.js'
 import { TemporaryDirectory } from '../owned.js'
 import { until } from '../until.js'
 import { NodeProcess } from './node-process.js'
@@ -48,7 +49,7 @@ export class Site implements AsyncDisposable {
     this.nodes = network.nodes.map(
       (plan, index) => new NodeProcess(index, plan, commonFlags, { ...baseSettings, ...settings }, env)
     )
-    this.admin = new Admin({ namesrvAddr: this.nameServerAddress, onError: () => undefined, ...client })
+    this.admin = new Admin({ namesrvAddr: this.nameServerAddress, ...client })
   }
 
   /** Starts no node. */
