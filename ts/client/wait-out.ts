@@ -15,6 +15,11 @@ export function waitOut<T>(patienceMs: number, request: (isRepeat: boolean) => P
   return repeatWhile(mayPass, patienceMs, request)
 }
 
+/** As {@link waitOut}, for a broker that has just responded. If it has no master now, a failover has begun since. */
+export function waitOutAfterContact<T>(patienceMs: number, request: () => Promise<T>): Promise<T> {
+  return repeatWhile(error => mayPass(error, true), patienceMs, request)
+}
+
 /** As {@link waitOut}, for the errors that `isPassing` accepts. */
 export async function repeatWhile<T>(
   isPassing: (error: unknown, isRepeat: boolean) => boolean,

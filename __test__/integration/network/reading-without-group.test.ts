@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { MessageExt, RPCHook } from '../../../ts/index.js'
-import { follow, startCluster, startServer } from '../../../ts/index.js'
+import { RouteError, follow, startCluster, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, numbers, take } from '../../support/checks/lite-topics.js'
@@ -93,6 +93,19 @@ describe('admin.messages.read()', () => {
       if (read.push(message) === 1) await (await cluster.master()).stop()
     }
     assert.deepEqual(bodies(read), BODIES)
+  })
+
+  it('waits for a master that is lost between two queues, but not for one that is missing from the start', async t => {
+    await using server = await startServer()
+    await fill(server)
+    await using admin = await startAdmin(server)
+    const { mock } = t.mock.method(admin.offsets, 'max')
+    for (const call of [0, 2]) mock.mockImplementationOnce(() => Promise.reject(new RouteError('no master')), call)
+    await assert.rejects(admin.messages.read(topic).next(), /no master/)
+    const read = []
+    for await (const message of admin.messages.read(topic)) read.push(message)
+    assert.deepEqual(bodies(read), BODIES)
+    assert.ok(mock.callCount() > 3)
   })
 
   it('ends at its signal while it waits for a server', async () => {
