@@ -5,6 +5,7 @@
  * Importing this module, directly or through a helper, covers every client of the test's process that has no `onError`.
  */
 import { CLIENT_OPTIONS } from '../../ts/client/client-config.js'
+import { ONEWAY_LOSS } from '../../ts/client/outages.js'
 import { type ErrorReporter, describeFault, warningReporter } from '../../ts/diagnostics.js'
 import {
   BrokerError,
@@ -20,8 +21,8 @@ import { ResponseCode } from '../../ts/remoting/request-code.js'
 /** A predicate, or a pattern for the text `<class of the error>: <operation>: <message>`. */
 export type ErrorKind = ((error: Error, doing: string) => boolean) | RegExp
 
-/** These operations report dropped one-way sends, with the same error classes as a failed request. */
-const DROPPING_OPERATIONS = new Set(['sending one-way', 'shutting down the producer'])
+/** Their reports have the same error classes as a failed request. */
+const DROPPING_OPERATIONS = new Set(Object.values(ONEWAY_LOSS))
 
 /** Matches by the error of the request itself, which a send or a route lookup wraps. */
 function failedRequest(matches: (failure: Error) => boolean): ErrorKind {
@@ -70,7 +71,7 @@ export const ACCESS_DENIED = failedRequest(
   error => hasCode(error, ResponseCode.NO_PERMISSION) || hasCause(error, 'groupDisabled')
 )
 
-/** A listener has thrown an error of its own. */
+/** A listener has thrown an error of its own. That includes a failed assertion, so check results outside it. */
 export const LISTENER_FAILURE: ErrorKind = (error, doing) =>
   doing.startsWith('the message listener') && !(error instanceof RocketMQError)
 

@@ -2,6 +2,7 @@
 import type { ModuleMetadata } from '@nestjs/common'
 import type { MessageExt } from '../../../ts/index.js'
 import { RocketMQClient, type RocketMQClientOptions, type RocketMQServerOptions } from '../../../ts/nestjs/nestjs.js'
+import { allow } from '../../support/background-errors.js'
 import { type Method, controller, createService } from '../../support/clients/nest.js'
 import { storedIn } from '../../support/clients/stored.js'
 import { setUp } from '../../support/servers/group-setup.js'
@@ -22,7 +23,7 @@ export async function nestScene(methods: readonly Method[], options: SceneOption
     { namesrvAddr, consumerGroup: 'billing', retry: { attempts: 3 }, ...options.server }
   )
   await service.app.listen()
-  const client = new RocketMQClient({ namesrvAddr, producerGroup: 'shop', ...options.client })
+  const client = new RocketMQClient({ namesrvAddr, producerGroup: 'shop', onError: allow(), ...options.client })
 
   /** Lets the back-offs pass until the condition holds. */
   const eventually = <T>(what: string, condition: () => T | Promise<T>) =>

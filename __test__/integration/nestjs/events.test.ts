@@ -13,10 +13,16 @@ import {
   jsonSerializer
 } from '../../../ts/index.js'
 import { ROCKETMQ_TRANSPORT, RocketMQRecord, RocketMQRecordBuilder } from '../../../ts/nestjs/nestjs.js'
+import { LISTENER_FAILURE, allowInFile } from '../../support/background-errors.js'
 import { type Body, type Method, controller, createService } from '../../support/clients/nest.js'
 import { bodiesIn, storedIn } from '../../support/clients/stored.js'
 import { until } from '../../support/until.js'
 import { nestScene } from '../helpers/nest-scene.js'
+
+allowInFile(LISTENER_FAILURE)
+
+/** Background errors go to the log of NestJS, as they do by default. */
+const LOGGED = { onError: undefined }
 
 const throwing = (error: unknown) => (): never => {
   throw error
@@ -127,12 +133,15 @@ describe('an event of NestJS', () => {
     const attempts: number[] = []
     const error = new TypeError('no such customer')
     const reported: Error[] = []
-    await using scene = await nestScene([
+    await using scene = await nestScene(
       [
-        EventPattern('order.paid'),
-        (_data, context) => (attempts.push(context.getMessage().reconsumeTimes), throwing(error)())
-      ]
-    ])
+        [
+          EventPattern('order.paid'),
+          (_data, context) => (attempts.push(context.getMessage().reconsumeTimes), throwing(error)())
+        ]
+      ],
+      { server: LOGGED }
+    )
     scene.strategy.on('error', each => reported.push(each))
     scene.client.emit('order.paid', 1)
     const { failure } = await scene.deadLetter()
@@ -252,7 +261,7 @@ describe('an event of NestJS', () => {
 
     for (const whenUnhandled of ['skip', 'deadLetter'] as const) {
       it(`is a dead letter if its retry finds no handler, with ${consumeMode} and ${whenUnhandled}`, async () => {
-        const server = { consumeMode, whenUnhandled }
+        const server = { consumeMode, whenUnhandled, ...LOGGED }
         await using scene = await nestScene([[paid(), throwing(new Error('not now'))]], { server })
         scene.client.emit('order.paid', 1)
         await until('it has failed', () => scene.errors.length > 0)

@@ -16,7 +16,7 @@ import {
   getClientToken,
   getProducerToken
 } from '../../../ts/nestjs/nestjs.js'
-import { OUTAGE, allowInFile } from '../../support/background-errors.js'
+import { OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { controller, createService, moduleWith } from '../../support/clients/nest.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { setUp } from '../../support/servers/group-setup.js'
@@ -147,7 +147,7 @@ describe('the shutdown of a NestJS application', () => {
         imports: [registrations[registration](namesrvAddr)],
         controllers: [controller([[MessagePattern('order'), handle]])]
       }
-      const app = await start(metadata, new RocketMQServer({ namesrvAddr, consumerGroup: 'billing' }))
+      const app = await start(metadata, new RocketMQServer({ namesrvAddr, consumerGroup: 'billing', onError: allow() }))
       const client = app.get<RocketMQClient>(getClientToken('out'))
       await client.connect()
       const producer = client.unwrap()
@@ -199,7 +199,7 @@ describe('the status of the transport for NestJS', () => {
 
   it('of a client is connected only while a server responds', async t => {
     await using server = await startServer()
-    const options = { namesrvAddr: server.nameServerAddress, producerGroup: 'shop' }
+    const options = { namesrvAddr: server.nameServerAddress, producerGroup: 'shop', onError: allow() }
     const [early, late] = [new RocketMQClient(options), new RocketMQClient(options)]
     t.after(() => Promise.all([early.close(), late.close()]))
     const seen: string[] = []

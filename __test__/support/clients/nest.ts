@@ -4,6 +4,7 @@ import { NestFactory } from '@nestjs/core'
 import { Ctx, Payload } from '@nestjs/microservices'
 import { type Observable, lastValueFrom, toArray } from 'rxjs'
 import { type RocketMQContext, RocketMQServer, type RocketMQServerOptions } from '../../../ts/nestjs/nestjs.js'
+import { allow } from '../background-errors.js'
 
 /** A method of a controller: its decorators, and a body that gets `@Payload()` and `@Ctx()`. */
 export type Method = [...decorators: Decorator[], body: Body]
@@ -47,7 +48,8 @@ export function errorLog(): LoggerService & { errors: string[] } {
 /** A microservice that is not yet listening. */
 export async function createService(metadata: ModuleMetadata, options: RocketMQServerOptions) {
   const logger = errorLog()
-  const strategy = new RocketMQServer({ consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', ...options })
+  // Without an `onError` the transport only logs, so the tests' default does not reach it.
+  const strategy = new RocketMQServer({ consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', onError: allow(), ...options })
   const app = await NestFactory.createMicroservice(moduleWith(metadata), { strategy, logger, abortOnError: false })
   return { app, strategy, errors: logger.errors, [Symbol.asyncDispose]: () => app.close() }
 }
