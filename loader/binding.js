@@ -42,13 +42,14 @@ function explanation(reasons) {
   return `the package ${addon} is not installed (${why}). Run: npm install ${addon}@${optionalDependencies[addon]}`
 }
 
+const isForThisMachine = name => name.includes(`.${process.platform}-${process.arch}`) && name.endsWith('.node')
+
 /** The addon that the demo or the tests have left in a clone, so that it can be tried further. No package has it. */
 function developmentAddon() {
   const { existsSync, readdirSync } = require('node:fs')
   const { join } = require('node:path')
   const directory = join(module.filename, '../../build/addon')
   if (!existsSync(directory)) return undefined
-  const isForThisMachine = name => name.includes(`.${process.platform}-${process.arch}`) && name.endsWith('.node')
   const name = readdirSync(directory).find(isForThisMachine)
   if (name === undefined) return undefined
   process.emitWarning(DEVELOPMENT)
