@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, PushConsumer, type PushConsumerInit, TransactionProducer, startServer } from '../../ts/index.js'
+import { LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../support/background-errors.js'
 import { Cli } from '../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../support/clients/clients.js'
 import { freePort } from '../support/ports.js'
@@ -15,6 +16,8 @@ import { until } from '../support/until.js'
 import { PATIENT, QUICK_BROKER } from './deployments/messaging.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { listenersOf } from './helpers/listeners.js'
+
+allowInFile(OUTAGE)
 
 const EMPTY = 'lag 0, retries and delayed 0, timers 0'
 const SENDING = { ...PATIENT, sendMsgTimeout: 20_000 }
@@ -134,6 +137,7 @@ describe('a move without the files', () => {
         ...billing,
         persistConsumerOffsetInterval: 200,
         maxReconsumeTimes: 1,
+        onError: allow(LISTENER_FAILURE),
         listener: ([message]) => {
           const body = message!.body.toString()
           if (body === 'dead' || (body === 'retried' && message!.reconsumeTimes === 0)) throw new Error('refused')
