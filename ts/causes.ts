@@ -19,6 +19,8 @@ export type RefusalCause =
   | 'tornPage'
   /** A queue has no stored offset of the group. */
   | 'noOffset'
+  /** The topic has no queue with the id of a send. */
+  | 'noQueue'
   | 'delayTooLong'
   /** Apache's broker gets more sends than it can store. */
   | 'overloaded'
@@ -45,6 +47,7 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
   ['noTopicRetention', /unsupported key: retention\.ms/],
   ['tornPage', /IndexOutOfBoundsException/],
   ['noOffset', /consumer group <.*> not exist/i],
+  ['noQueue', /request queueId\[\d+\] is illegal/],
   ['delayTooLong', /^timer message illegal/],
   ['overloaded', /busy, start flow control for a while/],
   ['groupDisabled', /^subscription group no permission|Consumer group is not allowed to consume/]

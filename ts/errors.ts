@@ -67,6 +67,8 @@ export interface ErrorDetails {
   outage?: boolean | undefined
   /** See {@link RocketMQError.reason}. */
   reason?: ErrorReason | undefined
+  /** See {@link RocketMQError.mayBeStored}. */
+  mayBeStored?: boolean | undefined
 }
 
 /** The base class of all errors that this package throws. */
@@ -79,6 +81,11 @@ export abstract class RocketMQError extends Error {
   readonly clientErrorCode: ClientErrorCode | undefined
   /** Set if the cause is a topic, group, user, policy or schedule that exists already, or does not exist. Absent otherwise. */
   declare readonly reason?: ErrorReason
+  /**
+   * On the error of a send: true if a broker may have stored the message all the same, so that sending it again can
+   * make a duplicate. It is false or absent if nothing was stored.
+   */
+  declare readonly mayBeStored?: boolean
   readonly #outage: boolean
 
   constructor(message: string, details: ErrorDetails = {}) {
@@ -86,6 +93,7 @@ export abstract class RocketMQError extends Error {
     this.clientErrorCode = details.clientErrorCode
     this.#outage = details.outage === true
     if (details.reason !== undefined) this.reason = details.reason
+    if (details.mayBeStored !== undefined) this.mayBeStored = details.mayBeStored
   }
 
   /** Whether the operation was not attempted because a broker, a name server or a route's master is unavailable. */
@@ -237,7 +245,7 @@ export class SendError extends RocketMQError {
   declare readonly quota?: string
 
   constructor(message: string, topic: string, attempts: readonly SendAttempt[], cause = attempts.at(-1)?.error) {
-    super(message, { cause, clientErrorCode: cause?.clientErrorCode })
+    super(message, { cause, clientErrorCode: cause?.clientErrorCode, mayBeStored: cause?.mayBeStored })
     this.topic = topic
     this.attempts = attempts
     this.retryable = cause?.retryable ?? true

@@ -31,7 +31,6 @@ export const INNER_SEND_SETTINGS: Omit<SendSettings, 'producerGroup' | 'unitMode
   maxWaitMs: ATTEMPT_MS,
   retryTimesWhenSendFailed: ATTEMPTS - 1,
   retryTimesWhenSendAsyncFailed: 0,
-  retriesFixedQueues: true,
   retryAnotherBrokerWhenNotStoreOK: false,
   retryResponseCodes: RETRY_RESPONSE_CODES,
   compressMsgBodyOverHowmuch: COMPRESS_FROM_BYTES,

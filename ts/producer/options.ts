@@ -62,9 +62,13 @@ const OWN_OPTIONS = {
   compressType: oneOf(['ZLIB', 'LZ4', 'ZSTD'], 'ZLIB'),
   /** The compression level: 0 to 9 for ZLIB, 1 to 22 for ZSTD. LZ4 has none. @default 5 */
   compressLevel: int(5, 0, 22),
-  /** The number of retries of a send that returns a promise. @default 2 */
+  /**
+   * The number of retries that could make a duplicate or follow a lasting refusal, for a send that returns a promise.
+   * Other attempts are repeated until the timeout. With 0, a send is repeated only if it has reached no broker.
+   * @default 2
+   */
   retryTimesWhenSendFailed: int(2, 0, 100),
-  /** The number of retries of a send with a callback. @default 2 */
+  /** As `retryTimesWhenSendFailed`, for a send with a callback and for streams. @default 2 */
   retryTimesWhenSendAsyncFailed: int(2, 0, 100),
   /**
    * Temporarily avoids brokers that were slow or failed; see `latencyMax` and `notAvailableDuration`.
@@ -99,7 +103,7 @@ const OWN_OPTIONS = {
   /** The maximum body size, in bytes. @default 4194304 */
   maxMessageSize: int(4 * 1024 * 1024, 1),
   /**
-   * The response codes after which a send is retried on another broker.
+   * The response codes after which a send is attempted again, on another broker if it may move.
    * @default [1, 2, 14, 16, 17, 204, 205, 1500]
    */
   retryResponseCodes: custom<ReadonlySet<number>, Iterable<number>>(

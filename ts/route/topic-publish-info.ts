@@ -1,17 +1,14 @@
 import { MessageQueue, compareMessageQueues } from '../message/message-queue.js'
 import { timers } from '../timers.js'
 import { brokerOfId } from './deduplication-id.js'
+import { KeyQueues, MAX_ABSENCE_MS } from './key-queues.js'
 import { queueOfLiteTopic } from './lite-topic.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
-import { queueOfOrderingKey } from './ordering-key.js'
 import { queueOfPriority } from './priority.js'
 import { wholeRoute } from './replica-groups.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { liteQueues, publishQueues, writableBrokers } from './topic-route-data.js'
-
-/** It outlasts a broker's restart, and the moment in which a new topic is on only one of its brokers. The gRPC port waits as long. */
-const MAX_ABSENCE_MS = 35_000
 
 /** A producer's view of a topic: its writable queues and the round-robin position. */
 export class TopicPublishInfo {
@@ -40,8 +37,7 @@ export class TopicPublishInfo {
 
   /** The replica groups that keep their keys, ids and lite topics however long they are away. */
   readonly homes: ReadonlySet<string>
-  /** The queues that ordering keys are spread over: `messageQueues`, and those of the `homes` that have no master. */
-  readonly #keyQueues: readonly MessageQueue[]
+  readonly #keyQueues: KeyQueues
   /** Sorted, and with those of absent brokers. */
   #liteQueues: readonly MessageQueue[]
   /** Other brokers that have left the route keep their ids and lite topics until these times. */
@@ -57,7 +53,8 @@ export class TopicPublishInfo {
     this.messageQueues = publishQueues(topic, found)
     this.homes = homes
     const keyQueues = homes.size === 0 ? this.messageQueues : publishQueues(topic, route, homes)
-    this.#keyQueues = keyQueues.length === this.messageQueues.length ? this.messageQueues : keyQueues
+    const current = keyQueues.length === this.messageQueues.length ? this.messageQueues : keyQueues
+    this.#keyQueues = new KeyQueues(current, found, before && before.#keyQueues)
     this.#logical = route.logicalQueues
     this.#brokerNames = writableBrokers(topic, route)
     this.#liteQueues = liteQueues(topic, route)
@@ -123,7 +120,7 @@ export class TopicPublishInfo {
 
   /** The queue of an ordering key. Its broker may be away at the moment. */
   queueOfKey(key: string): MessageQueue {
-    return queueOfOrderingKey(this.#keyQueues, key)
+    return this.#keyQueues.of(key)
   }
 
   /** The queue of a lite topic. Its broker may be away at the moment. */

@@ -6,7 +6,7 @@ import { readOptions } from '../../../ts/options.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
-it('what consumers send themselves waits for a broker that is gone, and counts only what reached one', async () => {
+it('what consumers send themselves waits for a broker that is gone, and counts only what may be stored', async () => {
   const remoting = new FakeRemoting()
   remoting.route({ '%RETRY%g': { a: 1 } })
   const config = readOptions('X', CLIENT_OPTIONS, { namesrvAddr: '127.0.0.1:9876' })
@@ -18,9 +18,9 @@ it('what consumers send themselves waits for a broker that is gone, and counts o
   const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 0, properties: '', body: Buffer.from('b'), reconsumeTimes: 1 }
   await instance.innerProducer.send('%RETRY%g', fields)
   assert.equal(answers.length, 0)
-  remoting.answers.set(RequestCode.SEND_MESSAGE_V2, () => ({ code: 2 }))
+  remoting.answers.set(RequestCode.SEND_MESSAGE_V2, () => ({ code: 1 }))
   const sent = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).length
-  await assert.rejects(instance.innerProducer.send('%RETRY%g', fields), { responseCode: 2 })
+  await assert.rejects(instance.innerProducer.send('%RETRY%g', fields), { responseCode: 1 })
   assert.equal(remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).length, sent + 3)
   await instance.shutdownIfUnused()
 })

@@ -117,14 +117,14 @@ describe('a send that returns a promise', () => {
     await producer.shutdown()
   })
 
-  it('gets one attempt when the caller or a selector chose the queue', async () => {
+  it('has its retries also when the caller or a selector chose the queue', async () => {
     const { remoting, producer } = await setUp(unreachable)
     await assert.rejects(producer.send(MESSAGE, new MessageQueue('T', 'a', 0)), SendError)
     await assert.rejects(
       producer.send(MESSAGE, queues => queues[0]!, 0),
       SendError
     )
-    assert.equal(remoting.sends.length, 2)
+    assert.equal(remoting.sends.length, 6)
     await producer.shutdown()
   })
 
@@ -274,9 +274,9 @@ describe('a send with a callback', () => {
     await producer.shutdown()
   })
 
-  it('never tries again after an answer of a broker', async () => {
-    const { remoting, producer } = await setUp(send => refused(send, 2))
-    await assert.rejects(withCallback(producer), { code: 'RMQ_SEND', responseCode: 2 })
+  it('does not try again after a permanent refusal', async () => {
+    const { remoting, producer } = await setUp(send => refused(send, 13))
+    await assert.rejects(withCallback(producer), { code: 'RMQ_SEND', responseCode: 13 })
     assert.equal(remoting.sends.length, 1)
     await producer.shutdown()
   })

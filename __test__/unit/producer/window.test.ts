@@ -110,7 +110,7 @@ describe('the window of a connection', () => {
     remoting.onSend = ({ pending }) => pending.onFailed(new ConnectionError('refused', 'a:10911', { outage: true }))
     const lists = Array.from({ length: 30 }, (_, n) => producer.sendBatch(rows(30, n % 2 ? { orderingKey: 'k' } : {})))
     const ms = await time(Promise.all(lists.map(list => assert.rejects(list, /refused/))))
-    assert.ok(ms < 13_000, `${ms} ms`)
+    assert.ok(ms >= 15_000 && ms <= 15_200, `${ms} ms`)
   })
 
   it('lets a stream outlast a reset and then two connections that go silent', async t => {
@@ -241,7 +241,7 @@ describe('a stream that fails', () => {
     for (const { pending } of remoting.sends) pending.onFailed(timeout)
     const streamMs = await time(assert.rejects(stream, /no response/))
     const allMs = streamMs + (await time(Promise.all([lists, producer.shutdown()])))
-    assert.ok(streamMs >= 9_000 && allMs < 14_000, `${streamMs} and ${allMs} ms`)
+    assert.ok(streamMs >= 15_000 && allMs <= 15_200, `${streamMs} and ${allMs} ms`)
   })
 })
 
@@ -262,7 +262,8 @@ describe('a stream whose requests get no response', () => {
     const { remoting, producer, time } = await setUp(t)
     remoting.onSend = ({ pending }) =>
       void timers.setTimeout(() => pending.onFailed(new TimeoutError('no response', 3_000)), 3_000)
-    await assert.rejects(time(pipeline(rows(1), producer.asWritable())), /5 attempts in 15\d{3} ms/)
+    await assert.rejects(time(pipeline(rows(1), producer.asWritable())), /after 15\d{3} ms/)
+    assert.equal(remoting.sends.length, 5)
   })
 })
 

@@ -13,6 +13,8 @@ export class Bulk {
   window: Window | undefined = undefined
   /** The error of its earliest failed send. No later one is attempted, or a key would go on after a gap. */
   failure: RocketMQError | undefined = undefined
+  /** Whether any of its failed sends may be stored. */
+  mayHaveStoredFailed = false
   /** Whether its sends are repeated however often a rate refuses them. */
   waitsForQuota: boolean
   /** Set once nobody waits for its results. None of its sends is repeated then. */
@@ -50,6 +52,7 @@ export class Bulk {
 
   /** @param serial of the send that has failed; by default that is later than all others */
   fail(error: RocketMQError, serial = Number.MAX_SAFE_INTEGER): void {
+    this.mayHaveStoredFailed ||= error.mayBeStored === true
     if (serial >= this.#failedSerial) return
     this.#failedSerial = serial
     this.failure = error

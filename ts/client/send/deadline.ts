@@ -75,8 +75,8 @@ export class Deadline {
   }
 
   /** Its time begins again. */
-  renew(startMs = timers.now()): void {
-    const laterMs = Math.max(0, startMs - this.#startMs)
+  renew(): void {
+    const laterMs = Math.max(0, timers.now() - this.#startMs)
     this.#startMs += laterMs
     this.#renewedMs += laterMs
     this.countAllTime()

@@ -1,6 +1,7 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { brokerOfIds, byPriority, fixedQueue, nextQueue } from './choose-queue.js'
+import type { FailedAttempts } from './failed-attempts.js'
 import type { SendMode } from './retries.js'
 import type { Sender } from './sender.js'
 import type { SendContent, SendPlan } from './types.js'
@@ -67,8 +68,8 @@ export class Destination {
   }
 
   /** The queue of a retry. */
-  next({ topic, priority }: SendContent, mode: SendMode): MessageQueue {
-    if (!this.mayMove) return this.mq!
+  next({ topic, priority }: SendContent, mode: SendMode, attempts: FailedAttempts): MessageQueue {
+    if (!this.mayMove || attempts.isWorthStaying) return this.mq!
     const { table, faults } = this.#sender
     const info = table.get(topic) ?? this.#info
     if (info?.ok !== true) return this.mq!

@@ -1,47 +1,8 @@
 import type { ClientInstance } from '../client-instance.js'
 import type { SendAttempt } from '../../errors.js'
-import {
-  BrokerError,
-  NotSupportedError,
-  SendError,
-  TimeoutError,
-  doctorHint,
-  hasCause,
-  isOverRate
-} from '../../errors.js'
+import { NotSupportedError, SendError, TimeoutError, doctorHint, hasCause } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import { waitsForBroker } from './failover.js'
-
-/**
- * Records the latest failed attempt. Attempts that could not reach the same broker are merged into one, which gets the
- * time not spent in the others.
- *
- * @param costMs the duration of the send so far
- */
-export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs: number): void {
-  const { brokerName, error } = attempt
-  const before = attempts.findIndex(
-    other =>
-      [waitsForBroker, isOverRate].some(repeats => repeats(error) && repeats(other.error)) &&
-      error.outage === other.error.outage &&
-      other.brokerName === brokerName
-  )
-  if (before >= 0) {
-    const [earlier] = attempts.splice(before, 1)
-    // The last attempt is cut short by the send's timeout, so its error says less about the cause.
-    if (error instanceof TimeoutError) attempt.error = earlier!.error
-    attempt.durationMs = attempts.reduce((left, other) => left - other.durationMs, costMs)
-  }
-  attempts.push(attempt)
-}
-
-/** Whether this broker has no room for the user's connection. It is closing it, so a retry there would fail without naming the quota. */
-export function refusedConnection(attempts: readonly SendAttempt[], broker: string): boolean {
-  return attempts.some(
-    ({ brokerName, error }) => brokerName === broker && error instanceof BrokerError && error.quota === 'maxConnections'
-  )
-}
 
 /** Apache's remark about a delay that is too long goes on about recalls, which a send never is. */
 const ABOUT_RECALLS = '; or if set del msg, the delay time should be bigger than the current time'

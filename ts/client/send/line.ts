@@ -1,6 +1,6 @@
-import { type RocketMQError, hasCause } from '../../errors.js'
+import { type RocketMQError, hasCause, isOverRate } from '../../errors.js'
 import { Heap } from '../../heap.js'
-import { waitsForBroker } from './failover.js'
+import { timers } from '../../timers.js'
 import { Flight, sharesKey } from './flight.js'
 import type { RetryTimer } from './retry-timer.js'
 import { Sequence } from './sequence.js'
@@ -51,6 +51,11 @@ type State = 'flowing' | 'paused' | 'probing' | 'resuming'
 export class Line {
   /** Why the line does not flow. */
   cause: RocketMQError | undefined = undefined
+  /** The same, while its sends wait for the broker to come back. */
+  outage: RocketMQError | undefined = undefined
+  outageSinceMs = 0
+  /** When a send was last stored after a failure. */
+  resumedAtMs = -Infinity
   readonly sequence = new Sequence()
   readonly #retryTimer: RetryTimer
   #state: State = 'flowing'
@@ -113,16 +118,20 @@ export class Line {
   }
 
   /** Takes back a send whose attempt has failed, and holds the later ones until it is stored. */
-  takeBack(send: LineSend, error: RocketMQError): void {
+  takeBack(send: LineSend, error: RocketMQError, pauses: boolean): void {
     if (this.#flight.isOvertaken(send.serial)) send.isOvertaken = true
     const wasFlowing = this.#state === 'flowing'
     // That only follows from the failure of an earlier send, which says more.
     if (wasFlowing || !hasCause(error, 'outOfSequence')) this.cause = error
-    if (waitsForBroker(error)) {
+    if (pauses) {
+      if (this.outage === undefined) this.outageSinceMs = timers.now()
+      this.outage = error
       this.#state = 'paused'
       this.#retryTimer.whenFired(this.#probe)
     } else if (this.#state !== 'paused') {
       this.#state = 'probing'
+      // The broker has responded, and a quota may slow the line for any time.
+      if (isOverRate(error)) this.outage = undefined
     }
     this.#mayHaveSingles ||= !send.isBulk
     this.#waiting.push(send)
@@ -138,6 +147,8 @@ export class Line {
     const key = this.#flight.remove(serial, isStored)
     if (isStored && this.#state !== 'flowing') {
       this.#state = 'resuming'
+      this.outage = undefined
+      this.resumedAtMs = timers.now()
       this.#overtake(serial, key)
     }
     if (!this.#flight.isEmpty) return
@@ -154,9 +165,9 @@ export class Line {
 
   /** Fails the sends that wait for an unavailable broker. */
   stopWaiting(): void {
-    const { cause } = this
-    if (cause === undefined || !waitsForBroker(cause) || this.#state === 'resuming') return
-    for (const send of this.#takeAll()) send.giveUp(cause)
+    const { outage } = this
+    if (outage === undefined) return
+    for (const send of this.#takeAll()) send.giveUp(outage)
   }
 
   /** Lets the first sends go. They may end at once and call this again, so it is a loop. */
@@ -228,7 +239,7 @@ export class Line {
 
   #flow(): void {
     this.#state = 'flowing'
-    this.cause = undefined
+    this.cause = this.outage = undefined
   }
 
   readonly #probe = (): void => {

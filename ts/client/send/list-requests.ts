@@ -11,6 +11,7 @@ import { SOON } from '../../timers.js'
 import type { AutoList } from './auto-lists.js'
 import type { Batch } from './batch.js'
 import { contentOfList, listFor } from './content.js'
+import type { Outcome } from './outcome.js'
 import type { Outlet } from './outlet.js'
 import { partOf, readSendResult, resultOf } from './response.js'
 import { type SendResult, sendStatusOf } from './result.js'
@@ -113,7 +114,7 @@ export class ListRequests implements RequestWaiter {
       try {
         instance.remoting.request(to, request, timeoutMs, waiter, template)
       } catch (error) {
-        void SOON.then(() => this.#fail(list, asRocketMQError(error)))
+        void SOON.then(() => this.#fail(list, asRocketMQError(error), 'notSent'))
       }
     }
   }
@@ -153,11 +154,11 @@ export class ListRequests implements RequestWaiter {
     this.#sender.table.get(mq.topic)?.noteBatch(mq, offsetMsgIds !== undefined)
     if (offsetMsgIds === undefined && !list.isLabelled) {
       const text = `topic ${mq.topic} was recreated with queues of type BatchCQ on broker ${mq.brokerName}, where no filter or query finds this message: send it again`
-      return this.#fail(list, new ProtocolError(text))
+      return this.#fail(list, new ProtocolError(text), 'stored')
     }
     if (offsetMsgIds !== undefined && offsetMsgIds.length !== entries.length) {
       const text = `broker ${mq.brokerName} returned ${offsetMsgIds.length} ids for a batch of ${entries.length} messages`
-      return this.#fail(list, new ProtocolError(text))
+      return this.#fail(list, new ProtocolError(text), 'stored')
     }
     for (let index = 0; index < entries.length; index++) {
       const { idHead, idCount, bodyBytes } = this.#batch.slotOf(entries[index]!)
@@ -166,8 +167,8 @@ export class ListRequests implements RequestWaiter {
     }
   }
 
-  #fail({ entries }: AutoList, error: RocketMQError): void {
-    for (const entry of entries) this.#batch.takeOut(entry).endAttemptWith(error)
+  #fail({ entries }: AutoList, error: RocketMQError, outcome: Outcome): void {
+    for (const entry of entries) this.#batch.takeOut(entry).endAttemptWith(error, outcome)
   }
 }
 

@@ -42,7 +42,8 @@ export class PublishTable implements ProducerInner {
   readonly #names = new Map<string, TopicNames>()
   /** Shared, because a new producer's whole first burst waits for one. */
   readonly #lookups = new Map<string, Promise<TopicPublishInfo>>()
-  #refreshedMs = 0
+  /** By topic, when a failure has last refreshed its route. */
+  readonly #refreshedMs = new Map<string, number>()
   readonly #creations = new Map<string, Creation>()
 
   constructor(instance: ClientInstance, config: SendSettings, status?: ClientStatus) {
@@ -76,6 +77,7 @@ export class PublishTable implements ProducerInner {
     for (const each of topic === undefined ? [...this.#infos.keys()] : [this.wireTopic(topic)]) {
       this.#infos.delete(each)
       this.#creations.delete(each)
+      this.#refreshedMs.delete(each)
     }
     this.#lastTopic = undefined
   }
@@ -180,15 +182,16 @@ export class PublishTable implements ProducerInner {
   }
 
   /**
-   * Refreshes a topic's route, at most once a second, because one of its brokers is unreachable and may have moved.
+   * Refreshes a topic's route, at most once a second, because a broker is unreachable or has contradicted it.
    * Java waits for the next periodic refresh, up to `pollNameServerInterval`.
    */
-  refresh(topic: string): void {
+  refresh(name: string): void {
+    const topic = this.wireTopic(name)
     const nowMs = timers.now()
-    if (nowMs - this.#refreshedMs < REFRESH_INTERVAL_MS) return
-    this.#refreshedMs = nowMs
+    if (nowMs - (this.#refreshedMs.get(topic) ?? -Infinity) < REFRESH_INTERVAL_MS) return
+    this.#refreshedMs.set(topic, nowMs)
     const instance = this.#instance
-    instance.updateTopicRoute(this.wireTopic(topic)).catch((error: unknown) => {
+    instance.updateTopicRoute(topic).catch((error: unknown) => {
       if (instance.state === ServiceState.RUNNING) instance.report(toError(error), 'refreshing topic routes')
     })
   }

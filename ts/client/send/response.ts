@@ -5,8 +5,8 @@ import { MessageQueue } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { sendCodeOf } from '../../remoting/send-header.js'
 import type { RemotingCommand, Sent } from '../../remoting/types.js'
-import { noteUnconfirmed } from './failover.js'
 import { noDeduplicationError } from './failure.js'
+import { type Outcome, outcomeOfError } from './outcome.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { SendContent } from './types.js'
 import type { TransferOutcome } from './window.js'
@@ -48,14 +48,14 @@ export function readRefusal(
   content: SendContent,
   brokerName: string,
   address: string | undefined
-): { error: RocketMQError; isFinal: boolean } {
+): { error: RocketMQError; outcome: Outcome; isFinal: boolean } {
   if (content.deduplicationIds !== undefined && code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
-    return { error: noDeduplicationError(brokerName, content.topic), isFinal: true }
+    return { error: noDeduplicationError(brokerName, content.topic), outcome: 'refused', isFinal: true }
   }
   const error = new BrokerError(code, remark, address ?? brokerName, sendCodeOf(content), extFields)
   // The master has stored it, but its replicas have not confirmed that.
-  if (extFields['msgId'] !== undefined) noteUnconfirmed(error)
-  return { error, isFinal: false }
+  const outcome = extFields['msgId'] === undefined ? outcomeOfError(error) : 'stored'
+  return { error, outcome, isFinal: false }
 }
 
 /**

@@ -1,16 +1,28 @@
-import { isRetryable } from '../retry-rule.js'
-import type { RocketMQError, SendAttempt } from '../../errors.js'
-import { NotSupportedError, isOverRate } from '../../errors.js'
-import type { SendSettings } from './types.js'
-import { waitsForBroker } from './failover.js'
-
 /**
- * Whether a send gets another attempt. This follows `impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl` for promises and
- * `impl/MQClientAPIImpl.java#onExceptionImpl` for callbacks. But an attempt that reaches no broker does not count, whereas Java then
- * uses up its attempts within milliseconds.
+ * When a send is repeated, and when it gives up. The rule is the same for a promise and a callback, with a key and
+ * without one. docs/reference/producer-reference.md has it as a table.
+ *
+ * A send has a limited time. For a single send, that is its timeout. A send of a stream or list has
+ * {@link STALL_TIMEOUTS} timeouts without progress. A send whose time ends while it waits fails with the last cause.
  *
  * @packageDocumentation
  */
+import {
+  BrokerError,
+  BusyError,
+  ConnectionError,
+  NotSupportedError,
+  ProtocolError,
+  type RocketMQError,
+  RouteError,
+  TimeoutError,
+  hasCause,
+  isOverRate
+} from '../../errors.js'
+import type { SendSettings } from './types.js'
+
+/** Finding out that a connection is dead takes a whole timeout, and a stream should outlast several in a row. */
+export const STALL_TIMEOUTS = 5
 
 /**
  * A broker up to 0.5.0 delays a send over its quota by up to 2 s. With less time left, an attempt could be stored and
@@ -21,54 +33,96 @@ const QUOTA_ATTEMPT_MS = 2_250
 /** How the caller gets the result of a send. */
 export type SendMode = 'promise' | 'callback' | 'oneway'
 
-/** What the decision needs to know about a send. */
-export interface RetryState {
-  readonly mode: SendMode
-  /** Whether its queue is fixed, and a retry could be stored twice. With a promise it gets one attempt, as in Java. */
-  readonly isPinned: boolean
+/**
+ * - `unreachable`: there was no connection, or no master.
+ * - `temporary`: a lost connection, a timeout, or a broker that is busy or cannot store at the moment.
+ * - `overRate`: the rate of a quota has refused it.
+ * - `noQueue`: the topic has fewer queues than the route said.
+ * - `ofBroker`: this broker will probably fail again, but another one may not.
+ * - `permanent`: no broker would store it.
+ */
+export type FailureKind = 'unreachable' | 'temporary' | 'overRate' | 'noQueue' | 'ofBroker' | 'permanent'
+
+/** All that the decision knows after a failed attempt. */
+export interface Situation {
+  readonly kind: FailureKind
+  /** Whether the message may be stored, and the broker of the next attempt would not recognize that. */
+  readonly mayDuplicate: boolean
+  /** Whether the next attempt would be stored behind a later message with its key. */
+  readonly mayReorder: boolean
+  /** Whether the broker of the next attempt has failed this send already, and needs time. */
+  readonly needsPause: boolean
+  readonly leftMs: number
+  /** The configured number of retries, and how many of them it has used. */
+  readonly retries: number
+  readonly retriesUsed: number
+  /** Whether nobody waits for the result: it is one-way, or its stream was destroyed. */
+  readonly isUnobserved: boolean
   /** Whether the caller or a key chose its queue. */
   readonly hasQueue: boolean
-  /** Whether it is repeated however often a rate refuses it. */
-  readonly waitsForQuota: boolean
-  readonly attempts: readonly SendAttempt[] | undefined
-  /** How many of those do not count, unless retries are turned off. */
-  readonly excusedFailures?: number
+  /** Whether it belongs to a stream or list that this refusal only slows down. */
+  readonly isPaced: boolean
+  /** False while the producer shuts down, and for a send that has a result and only tries for a more durable one. */
+  readonly mayWait: boolean
 }
 
-type RetryCount = Pick<RetryState, 'mode' | 'isPinned' | 'attempts' | 'excusedFailures'>
+/**
+ * - `repeat`: the next attempt follows at once.
+ * - `wait`: it follows after a short pause.
+ * - `retry`: it follows at once, and uses one of the configured retries.
+ */
+export type Decision = 'repeat' | 'wait' | 'retry' | 'fail'
 
-/** Whether a send that has time left is attempted again after this error, which is among its attempts. */
-export function mayRetry(config: SendSettings, send: RetryState, error: RocketMQError, leftMs: number): boolean {
-  if (waitsForBroker(error)) return send.mode !== 'oneway'
-  if (isOverRate(error)) {
-    if (send.waitsForQuota) return true
-    // A later send to the same queue may have been accepted, and must not come first.
-    return !send.hasQueue && configuredRetries(config, send.mode) > 0 && leftMs > QUOTA_ATTEMPT_MS
-  }
-  if (retriesLeft(config, send) < 0) return false
-  // During a rolling upgrade another broker of the topic may have timers.
-  return error instanceof NotSupportedError || isRetryable(error, config.retryResponseCodes, send.mode === 'callback')
+/** What follows a failed attempt. The first line that applies decides. */
+export function decide(send: Situation): Decision {
+  const { kind } = send
+  if (send.leftMs <= 0 || send.isUnobserved || send.mayReorder || kind === 'permanent') return 'fail'
+  if (kind === 'overRate') return send.isPaced || mayOutlastRate(send) ? 'repeat' : 'fail'
+  if (kind === 'noQueue' && send.hasQueue) return 'fail'
+  if (send.mayDuplicate || kind === 'ofBroker') return send.retriesUsed < send.retries ? 'retry' : 'fail'
+  // Waiting for a connection, or at the broker's pace, is not a retry that the application could turn off.
+  if (send.retries === 0 && kind !== 'unreachable' && !send.isPaced) return 'fail'
+  if (!send.needsPause) return 'repeat'
+  return send.mayWait ? 'wait' : 'fail'
 }
 
-/** Whether a message that may have been stored is sent to the next master. A producer that has turned retries off gets the error. */
-export function followsFailover(config: SendSettings, { mode }: RetryState): boolean {
-  return configuredRetries(config, mode) > 0
+function mayOutlastRate({ hasQueue, retries, leftMs }: Situation): boolean {
+  // A later send to the same queue may have been accepted, and must not come first.
+  return !hasQueue && retries > 0 && leftMs > QUOTA_ATTEMPT_MS
 }
 
-/** The timeout of the next attempt, which leaves time for a retry if one may follow. */
-export function attemptTimeoutMs(config: SendSettings, send: RetryCount, leftMs: number): number {
-  const { sendMsgMaxTimeoutPerRequest: maxMs } = config
-  return maxMs >= 0 && retriesLeft(config, send) > 0 ? Math.min(leftMs, Math.max(1, maxMs)) : leftMs
+/** @param isListed whether the response code, if there is one, allows another attempt */
+export function kindOf(error: RocketMQError, isListed: boolean): FailureKind {
+  if (error instanceof BrokerError) return kindOfRefusal(error, isListed)
+  if (error.outage) return 'unreachable'
+  if ([ConnectionError, TimeoutError, BusyError].some(type => error instanceof type)) return 'temporary'
+  // During a rolling upgrade, another broker of the topic may support what this one does not.
+  return [NotSupportedError, ProtocolError, RouteError].some(type => error instanceof type) ? 'ofBroker' : 'permanent'
 }
 
-/** How many attempts may follow the next one. */
-function retriesLeft(config: SendSettings, { mode, isPinned, attempts, excusedFailures = 0 }: RetryCount): number {
-  const getsOneAttempt = mode === 'promise' && isPinned && config.retriesFixedQueues !== true
-  const allowed = mode === 'oneway' || getsOneAttempt ? 0 : configuredRetries(config, mode)
-  const used = attempts?.filter(({ error }) => !waitsForBroker(error) && !isOverRate(error)).length ?? 0
-  return (allowed === 0 ? 0 : allowed + excusedFailures) - used
+function kindOfRefusal(error: BrokerError, isListed: boolean): FailureKind {
+  if (isOverRate(error)) return 'overRate'
+  if (hasCause(error, 'noQueue')) return 'noQueue'
+  if (!isListed) return 'permanent'
+  return error.retryable && error.quota === undefined ? 'temporary' : 'ofBroker'
 }
 
-function configuredRetries(config: SendSettings, mode: SendMode): number {
-  return mode === 'callback' ? config.retryTimesWhenSendAsyncFailed : config.retryTimesWhenSendFailed
+export function configuredRetries(settings: SendSettings, mode: SendMode): number {
+  if (mode === 'oneway') return 0
+  return mode === 'callback' ? settings.retryTimesWhenSendAsyncFailed : settings.retryTimesWhenSendFailed
+}
+
+/**
+ * The timeout of the next attempt. `sendMsgMaxTimeoutPerRequest` limits as many attempts as there are retries. Later
+ * ones have all the time that is left, or a send on a slow link could never succeed.
+ */
+export function attemptTimeoutMs(
+  settings: SendSettings,
+  mode: SendMode,
+  limitedBefore: number,
+  leftMs: number
+): number {
+  const { sendMsgMaxTimeoutPerRequest: maxMs } = settings
+  const isLimited = maxMs >= 0 && limitedBefore < configuredRetries(settings, mode)
+  return isLimited ? Math.min(leftMs, Math.max(1, maxMs)) : leftMs
 }

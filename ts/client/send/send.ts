@@ -1,8 +1,8 @@
 import { type AbortListener, listenToAbort, stopListening } from '../../abort-listeners.js'
-import type { NotSupportedError, RocketMQError, SendAttempt, SendError } from '../../errors.js'
+import type { RocketMQError } from '../../errors.js'
 import {
   AbortedError,
-  BusyError,
+  BrokerError,
   ClientStateError,
   ConnectionError,
   ProtocolError,
@@ -18,37 +18,29 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { timers } from '../../timers.js'
-import type { Features } from '../broker-features.js'
-import { mayHaveArrived } from '../retry-rule.js'
 import { Admission } from './admission.js'
 import { transmit } from './attempt.js'
 import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
+import { checkRoute, suggestsFailover } from './broker-faults.js'
 import { isLiteHalf, keyOf, msgIdOf, withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
-import {
-  awaitFailover,
-  isUnconfirmed,
-  precedesLaterSends,
-  suggestsFailover,
-  waitsForBroker,
-  leavesDoubt,
-  noteOutcomeUnknown
-} from './failover.js'
-import { addAttempt, noLiteTransactionsError, noTimersError, refusedConnection } from './failure.js'
+import { FailedAttempts } from './failed-attempts.js'
+import { noLiteTransactionsError, noTimersError } from './failure.js'
 import { sendError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { findMissing } from './lookups.js'
-import { Patience } from './patience.js'
+import { type Outcome, mayBeStored, noteMayBeStored, outcomeOfError } from './outcome.js'
 import { Destination } from './destination.js'
 import type { QuotaWaits } from './quota-waits.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
-import type { RetryState, SendMode } from './retries.js'
-import { attemptTimeoutMs, followsFailover, mayRetry } from './retries.js'
+import type { SendMode, Situation } from './retries.js'
+import { attemptTimeoutMs, configuredRetries, decide, kindOf } from './retries.js'
 import type { Sender } from './sender.js'
 import type { Slot } from './slot.js'
+import { Stall } from './stall.js'
 import type { SendContent, SendPlan } from './types.js'
 import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
 
@@ -69,24 +61,22 @@ type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | '
 /**
  * A send with state of its own: one that has to wait, has failed once, or is a request of its own.
  *
- * After an attempt that reached no broker, another broker is tried immediately. One that was already tried is retried
- * when it may be back, until the timeout.
+ * `retries.ts` decides whether a failed attempt is followed by another, and {@link Destination} where that goes.
  *
  * Retries differ from Java's in three more ways. Java retries an asynchronous send on another broker with the original
  * queue id; this uses the id of the newly chosen queue. Java chooses among the queues it knew at first; this uses the
  * current ones. Java throws `RemotingTooMuchRequestException` when time runs out; here the SendError lists the attempts.
  */
-export class Send implements LineSend, RetryState, AbortListener {
+export class Send implements LineSend, AbortListener {
   serial = 0
   isOvertaken = false
-  attempts: SendAttempt[] | undefined = undefined
   readonly #sender: Sender
   readonly #plan: SendPlan
   readonly #waiter: Waiter
   readonly #deadline: Deadline
   readonly #admission: Admission
   /** Undefined for a single send, whose timeout is a deadline. */
-  readonly #patience: Patience | undefined
+  readonly #stall: Stall | undefined
   readonly #place: Destination
   #content: SendContent
   /** What back-pressure counts for it, once it is admitted. */
@@ -104,14 +94,12 @@ export class Send implements LineSend, RetryState, AbortListener {
   #firstAttemptMs: number | undefined
   /** Where its last attempt went. */
   #attemptAddress = ''
-  /** What was known of that broker when the attempt failed. */
-  #failedBroker: Features | undefined
+  #attempts: FailedAttempts | undefined
+  /** What the retry rule was told after the last of those. */
+  #situation: Situation | undefined
   #dropsPriority = false
   #isProbe = false
-  #mayHaveArrived = false
-  #isInDoubt = false
   #gotGoAway = false
-  #hasWaitedForQuota = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   /** Set while the call that made it has not returned. */
@@ -134,7 +122,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#chargedBytes = content.bodyBytes
     this.#deadline = new Deadline(sender.retryTimer, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
     this.#admission = new Admission(content.topic, mode, plan.bulk, this.#deadline, () => this.#continue())
-    if (plan.bulk !== undefined || mode === 'oneway') this.#patience = new Patience(this.#deadline)
+    if (plan.bulk !== undefined) this.#stall = new Stall(this.#deadline.timeoutMs)
   }
 
   /** Takes over from a slot, whose first attempt is in flight. */
@@ -195,24 +183,6 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.#sender.instance.features.of(this.address ?? '')?.isOwn !== true
   }
 
-  get hasQueue(): boolean {
-    return this.#place.hasQueue
-  }
-
-  get isPinned(): boolean {
-    if (this.isBulk && this.#failedBroker?.isOwn === true) return false
-    return this.hasQueue && this.#content.deduplicationIds === undefined
-  }
-
-  get excusedFailures(): number {
-    return this.#patience?.excusedFailures ?? 0
-  }
-
-  get waitsForQuota(): boolean {
-    const { bulk } = this.#plan
-    return bulk?.waitsForQuota === true && (bulk.outlastsShutdown || !this.#sender.isClosing)
-  }
-
   begin(): void {
     const { backPressure } = this.#sender
     const { signal } = this.#plan
@@ -239,8 +209,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   prepare(): boolean {
-    if (this.#stage === 'anyBroker') return true
-    if (this.#isStopped) return true
+    if (this.#stage === 'anyBroker' || this.#isStopped || this.#isStalled()) return true
     if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
     const judgesRetry = this.isOvertaken || this.isBulk
@@ -267,10 +236,11 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#isProbe ||= isProbe
     if (isProbe) this.#deadline.countAllTime()
     if (this.#isStopped) this.#fail(this.#plan.bulk!.failure!)
+    else if (this.#isStalled()) this.#onTimeout()
     else if (this.#stage === 'route') this.#routeFound(failure)
-    else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode))
+    else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode, this.#attempts!))
     else if (failure === undefined) this.#attempt()
-    else this.onFailed(failure)
+    else this.onFailed(failure, 'notSent')
   }
 
   leaveLine(): void {
@@ -280,7 +250,7 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   giveUp(cause: RocketMQError): void {
     if (this.#stage === 'route') return this.#fail(cause)
-    if (this.attempts === undefined) this.#addAttempt(cause)
+    if (this.#attempts === undefined) this.#record(cause, 'notSent')
     this.#giveUp()
   }
 
@@ -304,7 +274,9 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   /** Its attempt has failed, and no other could succeed. */
-  endAttemptWith(error: RocketMQError): void {
+  endAttemptWith(error: RocketMQError, outcome: Outcome): void {
+    if (!this.isEnded) this.#stage = 'queued'
+    noteMayBeStored(error, mayBeStored(outcome))
     this.#fail(error)
     this.#uncount(false)
   }
@@ -317,16 +289,17 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#plan.trace?.stored(result, wireBytes)
     this.#admission.attemptEnded(true)
     if (this.#content.deduplicationIds !== undefined) noteChecked(result)
-    const mayStoreElsewhere = settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.hasQueue
+    const mayStoreElsewhere =
+      settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.#place.hasQueue
     if (result.sendStatus === SendStatus.SEND_OK || !mayStoreElsewhere) {
       this.#end(undefined, result)
       return this.#uncount(true)
     }
-    this.#noteArrival()
     this.#notStoreOk = result
     this.#plan.observer?.attemptEnded(undefined, result)
     this.#attemptFailed(
-      new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`)
+      new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`),
+      'stored'
     )
   }
 
@@ -338,28 +311,21 @@ export class Send implements LineSend, RetryState, AbortListener {
       return result instanceof ProtocolError ? this.onFailed(result) : this.onStored(result, this.#content.bodyBytes)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
-    const { error, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
-    if (isFinal) this.endAttemptWith(error)
+    const { error, outcome, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
+    if (isFinal) this.endAttemptWith(error, outcome)
     else if (hasCause(error, 'outOfSequence')) this.#onOutOfSequence(error)
-    else this.onFailed(error)
+    else this.onFailed(error, outcome)
   }
 
-  onFailed(error: RocketMQError): void {
+  onFailed(error: RocketMQError, outcome = outcomeOfError(error)): void {
     if (this.isEnded) return this.#uncount(false)
-    const { faults, table, instance } = this.#sender
-    this.#failedBroker = instance.features.latest(this.#attemptAddress || (this.address ?? ''))
+    const { faults } = this.#sender
     if (faults !== undefined) {
       noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
-    const wasSent = this.#stage === 'inFlight'
-    if (wasSent && (mayHaveArrived(error) || isUnconfirmed(error))) this.#noteArrival()
-    if (wasSent && leavesDoubt(error)) this.#isInDoubt = true
-    if (!isOverRate(error)) table.distrustTemplate(this.#content.topic)
-    if (suggestsFailover(error)) this.#findMaster(error)
-    // Such retries are a request each, so those of many batches can exceed what the client lets be in flight.
-    if (this.#mayHaveArrived && error instanceof BusyError) awaitFailover(error)
-    if (this.isBulk) this.#bulkFailed(error)
-    this.#attemptFailed(error)
+    checkRoute(this.#sender, this.#content.topic, this.address, error)
+    if (isOverRate(error) && this.#isPacedBy(error)) this.#quotas.refused(this.#content.topic)
+    this.#attemptFailed(error, outcome)
   }
 
   get #quotas(): QuotaWaits {
@@ -377,27 +343,31 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.#admission.ask(this.#sender.instance.windows.of(this.address!), this.#quotas)
   }
 
-  /** Whether the retry that it has waited for must not be made after all. */
+  /** Whether the attempt that it has waited for must not be made after all, because of what has happened meanwhile. */
   get #isGivenUp(): boolean {
-    const error = this.attempts?.at(-1)?.error
-    if (error === undefined) return false
-    if (this.#plan.bulk?.isAbandoned === true) return true
-    if (this.#hasWaitedForQuota && isOverRate(error) && !this.waitsForQuota) return true
-    if (!this.isOvertaken) return false
-    return !precedesLaterSends(error, this.#failedBroker, this.#sender.instance.features.of(this.address!))
+    if (this.#situation === undefined) return false
+    const broker = this.#sender.instance.features.of(this.address!)
+    const mayReorder = this.isOvertaken && !this.#attempts!.precedesLaterSends(broker)
+    const isPaced = this.#isPacedBy(this.#attempts!.last.error)
+    // A stream that stops waiting for its quota at a shutdown has no time left for it.
+    const leftMs = this.#situation.isPaced && !isPaced ? 0 : this.#situation.leftMs
+    return decide({ ...this.#situation, mayReorder, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
   }
 
-  #bulkFailed(error: RocketMQError): void {
-    const { window } = this.#admission
-    if (hasCause(error, 'overloaded')) awaitFailover(error)
-    if (isOverRate(error)) {
-      if (!this.waitsForQuota) return
-      this.#hasWaitedForQuota = true
-      this.#quotas.refused(this.#content.topic)
-      window!.servedAtMs = timers.now()
-    }
-    const tookMs = timers.now() - this.#attemptStartMs
-    this.#patience!.attemptFailed(error, tookMs, this.#failedBroker?.isOwn === true, window)
+  get #isUnobserved(): boolean {
+    return this.mode === 'oneway' || this.#plan.bulk?.isAbandoned === true
+  }
+
+  /** Whether it belongs to a stream or list, and has waited for as long as that may without progress. */
+  #isStalled(): boolean {
+    return this.#stall?.isOverIn(this.#line, this.#admission.window ?? this.#plan.bulk!.window) === true
+  }
+
+  #isPacedBy(error: RocketMQError): boolean {
+    const { bulk } = this.#plan
+    if (bulk === undefined) return false
+    if (!isOverRate(error)) return hasCause(error, 'overloaded')
+    return bulk.waitsForQuota && (bulk.outlastsShutdown || !this.#sender.isClosing)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
@@ -409,7 +379,11 @@ export class Send implements LineSend, RetryState, AbortListener {
   /** A lookup leaves time for another broker. A bulk send gets new time for that. */
   get #lookupMs(): number {
     if (this.isBulk) return this.#deadline.timeoutMs
-    return attemptTimeoutMs(this.#sender.settings, this, Math.ceil(this.#deadline.timeoutMs / 2))
+    return this.#attemptTimeoutMs(Math.ceil(this.#deadline.timeoutMs / 2))
+  }
+
+  #attemptTimeoutMs(leftMs: number): number {
+    return attemptTimeoutMs(this.#sender.settings, this.mode, this.#attempts?.limited ?? 0, leftMs)
   }
 
   #compress(): void {
@@ -472,7 +446,10 @@ export class Send implements LineSend, RetryState, AbortListener {
   #routeFound(failure: RocketMQError | undefined): void {
     const sender = this.#sender
     const mayWait = failure?.outage === true && !sender.isClosing
-    if (mayWait) this.#line!.takeBack(this, failure)
+    if (mayWait) {
+      this.#stall?.attemptFailed(failure, timers.now() - this.#attemptStartMs, true, undefined)
+      this.#line!.takeBack(this, failure, true)
+    }
     this.#uncount(false)
     if (failure === undefined) this.#chooseAmong(sender.table.get(this.#content.topic)!)
     else if (!mayWait) this.#fail(failure)
@@ -490,6 +467,7 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #enterFirst(mq: MessageQueue): void {
     this.serial = this.#sender.nextSerial()
+    this.#stall?.end()
     this.#enter(mq)
   }
 
@@ -509,21 +487,22 @@ export class Send implements LineSend, RetryState, AbortListener {
     const address = this.address!
     const features = sender.instance.features.of(address)
     if (this.#isGivenUp) return this.#giveUp()
-    if (timer && features?.isBefore5 === true) return this.#attemptFailed(noTimersError(this.#place.brokerName, topic))
+    if (timer && features?.isBefore5 === true)
+      return this.#attemptFailed(noTimersError(this.#place.brokerName, topic), 'notSent')
     // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
     if (isLiteHalf(this.#content) && features?.isOwn !== true) {
       return this.#fail(noLiteTransactionsError(this.#place.brokerName, topic))
     }
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
-    const isPatient = this.#patience !== undefined
-    if (isPatient && this.attempts === undefined) this.#deadline.renew()
+    const isPatient = this.isBulk || this.mode === 'oneway'
+    if (isPatient && this.#attempts === undefined) this.#deadline.renew()
     const leftMs = this.#deadline.beginAttempt()
     if (leftMs <= 0 && !isPatient) return this.#onTimeout()
     try {
       this.#transmit(mq, address, isPatient ? this.#deadline.timeoutMs : leftMs)
     } catch (error) {
-      this.endAttemptWith(asRocketMQError(error))
+      this.endAttemptWith(asRocketMQError(error), 'notSent')
     }
   }
 
@@ -535,16 +514,15 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.isEnded) return
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
     const outlivesSend = this.#isProbe && bulk === undefined && leftMs < MIN_PROBE_MS
-    const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
+    const requestMs = this.#attemptTimeoutMs(outlivesSend ? MIN_PROBE_MS : leftMs)
     const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
     const transitMs = bulk === undefined ? Math.min(requestMs, MAX_TRANSIT_MS) : MAX_BULK_TRANSIT_MS
     this.#attemptStartMs = timers.now()
     this.#firstAttemptMs ??= this.#attemptStartMs
     const ageMs = Math.ceil(earlierAgeMs + this.#attemptStartMs - this.#firstAttemptMs + transitMs)
-    const unusual = this.#mayHaveArrived ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
+    const unusual = this.#attempts?.mayBeStored === true ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
     const isOneway = this.mode === 'oneway'
     if (!outlivesSend) this.#deadline.unwatch()
-    this.#isProbe = false
     this.#stage = 'inFlight'
     this.#attemptAddress = address
     this.#admission.attemptBegan(this.#quotas)
@@ -567,67 +545,86 @@ export class Send implements LineSend, RetryState, AbortListener {
    */
   #onGoAway(): void {
     const error = new ConnectionError(`broker ${this.#place.brokerName} is going away (GO_AWAY)`, this.address ?? '')
-    if (this.#gotGoAway || this.isEnded) return this.onFailed(error)
+    if (this.#gotGoAway || this.isEnded) return this.onFailed(error, 'refused')
     this.#gotGoAway = true
     this.#attemptAgain(this.#place.mq!, error)
   }
 
-  #noteArrival(): void {
-    this.#mayHaveArrived = true
-    this.#place.noteArrival()
-  }
-
-  #findMaster(error: RocketMQError): void {
-    const { instance, table, settings } = this.#sender
-    const { address } = this
-    if (address !== undefined) instance.masters.suspect(address)
-    table.refresh(this.#content.topic)
-    if (followsFailover(settings, this) && instance.masters.failsOver(this.#place.brokerName)) awaitFailover(error)
-  }
-
-  #addAttempt(error: RocketMQError): void {
+  #record(error: RocketMQError, outcome: Outcome): FailedAttempts {
+    const { instance, settings } = this.#sender
+    const { brokerName, mq } = this.#place
+    const failsOver = instance.masters.failsOver(brokerName)
+    const broker = instance.features.latest(this.#attemptAddress || (this.address ?? ''))
+    const isListed = error instanceof BrokerError && settings.retryResponseCodes.has(error.responseCode)
+    // `retryResponseCodes` turns off neither the wait for the next master nor the pace of a stream.
+    const kind = kindOf(error, isListed || (failsOver && suggestsFailover(error)) || this.#isPacedBy(error))
+    const recognizesRetry = broker?.isOwn === true || failsOver || this.#content.deduplicationIds !== undefined
     const durationMs = timers.now() - this.#attemptStartMs
-    const attempt = { brokerName: this.#place.brokerName, queueId: this.#place.mq!.queueId, durationMs, error }
-    addAttempt((this.attempts ??= []), attempt, this.#deadline.totalMs)
+    const attempt = { brokerName, queueId: mq!.queueId, durationMs, error, outcome, kind, broker, recognizesRetry }
+    this.#stall?.attemptFailed(error, durationMs, this.#isProbe, this.#admission.window)
+    if (mayBeStored(outcome)) this.#place.noteArrival()
+    this.#attempts?.add(attempt, this.#deadline.totalMs)
+    return (this.#attempts ??= new FailedAttempts(attempt))
   }
 
-  #attemptFailed(error: RocketMQError): void {
-    const sender = this.#sender
+  #situationAt(brokerName: string, attempts: FailedAttempts): Situation {
+    const { instance, settings, isClosing } = this.#sender
+    const isPaced = this.#isPacedBy(attempts.last.error)
+    const kind = attempts.kindAt(brokerName)
+    const recoversSlowly = isPaced || instance.masters.failsOver(brokerName)
+    return {
+      kind,
+      mayDuplicate: attempts.mayDuplicateAt(brokerName),
+      // That shows only once the attempts in flight have ended, so the rule is asked again when its turn has come.
+      mayReorder: false,
+      needsPause: recoversSlowly ? attempts.hasTried(brokerName) : attempts.needsPauseAt(brokerName),
+      // A quota refuses a list by its timeout, as it does a single send.
+      leftMs: (kind === 'overRate' && !isPaced ? this.#deadline : (this.#stall ?? this.#deadline)).leftMs,
+      retries: configuredRetries(settings, this.mode),
+      retriesUsed: attempts.retriesUsed,
+      isUnobserved: this.#isUnobserved,
+      hasQueue: this.#place.hasQueue,
+      isPaced,
+      mayWait: !isClosing && this.#notStoreOk === undefined
+    }
+  }
+
+  #attemptFailed(error: RocketMQError, outcome: Outcome): void {
+    const { table, lines } = this.#sender
     // It is no longer in flight, so its line stops counting it if it ends here.
     this.#stage = 'queued'
     this.#admission.attemptEnded(false)
+    const attempts = this.#record(error, outcome)
     this.#plan.observer?.attemptEnded(error, undefined)
     if (this.isEnded) return
-    this.#addAttempt(error)
-    const { leftMs } = this.#deadline
-    if (leftMs <= 0 || !mayRetry(sender.settings, this, error, leftMs)) return this.#giveUp()
-    const mq = this.#place.next(this.#content, this.mode)
-    const brokerName = sender.table.brokerNameOf(mq)
-    const mustWait = waitsForBroker(error) && this.attempts!.some(attempt => attempt.brokerName === brokerName)
-    if (refusedConnection(this.attempts!, brokerName)) return this.#giveUp()
-    if (mustWait && (sender.isClosing || this.#notStoreOk !== undefined)) return this.#giveUp()
-    this.#gotGoAway = false
+    const mq = this.#place.next(this.#content, this.mode, attempts)
+    this.#situation = this.#situationAt(table.brokerNameOf(mq), attempts)
+    const decision = decide(this.#situation)
+    if (decision === 'fail') return this.#giveUp()
+    if (decision === 'retry') attempts.useRetry()
+    this.#gotGoAway = this.#isProbe = false
     // The retry is a request of its own, which no batch compresses.
-    if (this.#mayHaveArrived) this.#compress()
-    if (this.keepsPlace || !mustWait) return this.#attemptAgain(mq, error)
+    if (attempts.mayBeStored) this.#compress()
+    if (decision !== 'wait') return this.#attemptAgain(mq, error)
+    if (this.keepsPlace) return this.#returnTo(lines.of(mq), error, true)
     this.#stage = 'anyBroker'
-    this.#returnTo(sender.lines.forAnyBroker(this.#content.topic), error)
+    this.#returnTo(lines.forAnyBroker(this.#content.topic), error, true)
   }
 
   #attemptAgain(mq: MessageQueue, error: RocketMQError): void {
     this.#stage = 'queued'
     this.#admission.attemptEnded(false)
-    if (this.keepsPlace) return this.#returnTo(this.#sender.lines.of(mq), error)
+    if (this.keepsPlace) return this.#returnTo(this.#sender.lines.of(mq), error, false)
     this.#enter(mq)
   }
 
   /** It is back in the line before it stops counting as in flight, or the line would let later sends go. */
-  #returnTo(line: Line, error: RocketMQError): void {
+  #returnTo(line: Line, error: RocketMQError, pauses: boolean): void {
     const countedBy = this.#countedBy
     this.#countedBy = undefined
     this.#line = line
     this.#watch()
-    line.takeBack(this, error)
+    line.takeBack(this, error, pauses)
     countedBy?.attemptEnded(this.serial, false)
   }
 
@@ -649,15 +646,14 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#deadline.watch(() => this.#onWaitOver(), couldHaveLeft, this.#sender.settings.maxWaitMs)
   }
 
+  /** A timeout has passed. Bulk and one-way sends wait for their turn as long as that takes. */
   #onWaitOver(): void {
-    const { bulk } = this.#plan
-    const awaitsRoute = this.#stage === 'route'
-    if (this.#patience === undefined || this.#stage === 'type' || (awaitsRoute && !bulk)) return this.#onTimeout()
-    const window = this.#admission.window ?? bulk?.window
-    // The lookup of a route ends by its own timeout.
-    if (this.#stage !== 'room') this.#patience.waitEnded(this.#line, awaitsRoute || this.address !== undefined, window)
-    else if (bulk !== undefined) this.#deadline.renew()
-    if (this.#deadline.leftMs <= 0) return this.#onTimeout()
+    const onewayHasBroker = this.mode === 'oneway' && this.#stage === 'queued' && this.address !== undefined
+    // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
+    const isStalled = this.#isStalled() && !this.#line!.hasAttemptInFlight
+    const keepsWaiting = this.isBulk ? this.#stage !== 'type' && !isStalled : onewayHasBroker
+    if (!keepsWaiting) return this.#onTimeout()
+    this.#deadline.renew()
     this.#watch()
     // The window may have stalled.
     this.#continue()
@@ -671,18 +667,15 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.#stage === 'room') this.#fail(backPressure.busy(`waited ${timeoutMs} ms under back-pressure`))
     else if (this.#stage === 'type' && table.get(topic) !== undefined) this.#fail(unknownTypeError(topic, timeoutMs))
     else if (cause !== undefined) this.giveUp(cause)
-    else if (this.attempts !== undefined) this.#giveUp()
+    else if (this.#attempts !== undefined) this.#giveUp()
     else this.#fail(unsentError(instance, topic, this.#place.mq, timeoutMs))
   }
 
   /** Completes the send without another attempt. */
   #giveUp(): void {
-    const { error } = this.attempts!.at(-1)!
-    this.#fail(error instanceof ClientStateError ? error : this.#sendError())
-  }
-
-  #sendError(): SendError | NotSupportedError {
-    return sendError(this.#content.topic, this.attempts!, this.#deadline.totalMs)
+    const { last, list } = this.#attempts!
+    if (last.error instanceof ClientStateError) return this.#fail(last.error)
+    this.#fail(sendError(this.#content.topic, list, this.#deadline.totalMs))
   }
 
   #fail(error: RocketMQError): void {
@@ -700,7 +693,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#deadline.unwatch()
     this.#admission.stopWaiting()
     this.#admission.attemptEnded(false)
-    if (error !== undefined && (this.#mayHaveArrived || this.#isInDoubt)) noteOutcomeUnknown(error)
+    if (error !== undefined) noteMayBeStored(error, isInFlight || this.#attempts?.mayBeStored === true)
     if (error !== undefined) bulk?.fail(error, this.serial || this.#sender.nextSerial())
     observer?.ended(error, result)
     if (signal !== undefined) stopListening(signal, this)

@@ -196,8 +196,7 @@ export class Sender {
       return this.#endOneway(outlet, plan, waiter)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
-    const isPinned = place.hasQueue && content.deduplicationIds === undefined
-    const requestMs = attemptTimeoutMs(this.settings, { mode, isPinned, attempts: undefined }, timeoutMs)
+    const requestMs = attemptTimeoutMs(this.settings, mode, 0, timeoutMs)
     const terms = { address, timeoutMs, requestMs, isBulk: plan.bulk !== undefined }
     const slot = outlet.write(terms, mq, place.mayMove, content)
     slot.follow(waiter, plan)

@@ -24,8 +24,6 @@ export interface SendSettings {
   readonly compressLevel: number
   /** The most milliseconds after its start that a send waits for a broker or a route. @default its timeout */
   readonly maxWaitMs?: number
-  /** Whether a send that returns a promise is retried in a queue that it cannot leave. @default false, as in Java */
-  readonly retriesFixedQueues?: boolean
 }
 
 /** The options of a producer with `autoBatch`. `ProducerOptions` describes them. */

@@ -42,7 +42,7 @@ export class Window {
   bytesPerMs = 0
   /** When it last delivered anything, or began to be used. */
   movedAtMs = 0
-  /** When its broker last stored a send, or had it wait for a quota. */
+  /** When its broker last stored a send. */
   servedAtMs = 0
   #linkBytes = FIRST_WINDOW_BYTES
   #brokerBytes = Infinity

@@ -1,7 +1,6 @@
 /** Acknowledges, fails and extends deliveries of which only the handles are known. */
 import Long from 'long'
-import { mayHaveArrived } from '../../client/retry-rule.js'
-import { leavesDoubt } from '../../client/send/failover.js'
+import { outcomeOfError } from '../../client/send/outcome.js'
 import { allowsDelivery } from '../../consumer/config/attempts.js'
 import { exactDelay } from '../../consumer/listener/delay-levels.js'
 import { retryLimitOf } from '../../consumer/member/retry-limits.js'
@@ -92,7 +91,7 @@ export class Settlement {
     if (!(error instanceof RocketMQError)) return problemOf(error, subject)
     if (error instanceof BrokerError && error.responseCode === ResponseCode.NO_MESSAGE) return expired()
     if (error.retryable) this.#refreshRoute()
-    return mayHaveArrived(error) || leavesDoubt(error) ? unknown(error) : problemOf(error, subject)
+    return outcomeOfError(error) === 'unknown' ? unknown(error) : problemOf(error, subject)
   }
 
   #refreshRoute(): void {

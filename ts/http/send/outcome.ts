@@ -1,7 +1,7 @@
 /** What a caller is told about a send. */
-import { isOutcomeUnknown } from '../../client/send/failover.js'
 import type { SendResult } from '../../client/send/result.js'
 import { SendStatus } from '../../client/send/result.js'
+import { RocketMQError } from '../../errors.js'
 import { Problem, problemOf } from '../problem.js'
 
 /** A message that is stored. */
@@ -39,7 +39,8 @@ export function storedOf({ msgId, sendStatus, duplicate = false, messageQueue, q
 }
 
 export function sendProblem(error: unknown, topic: string): Problem {
-  if (!isOutcomeUnknown(error)) return problemOf(error, `topic ${topic}`)
+  const mayBeStored = error instanceof RocketMQError && error.mayBeStored === true
+  if (!mayBeStored) return problemOf(error, `topic ${topic}`)
   const detail = `the message to topic ${topic} may have been stored; with an Idempotency-Key it is safe to send it again`
   return new Problem('outcome-unknown', detail, { cause: error })
 }

@@ -1,5 +1,5 @@
 import { Bulk } from '../../client/send/bulk.js'
-import { isOutcomeUnknown, noteOutcomeUnknown } from '../../client/send/failover.js'
+import { noteMayBeStored } from '../../client/send/outcome.js'
 import type { SendResult } from '../../client/send/result.js'
 import { RocketMQError } from '../../errors.js'
 import { type Message, idToCheck, liteTopicOf, priorityOf } from '../../message/message.js'
@@ -65,7 +65,7 @@ export async function sendList<Body>(
   if (errors.length === 0) return results
   const [cause] = errors
   // It stands for all of them.
-  if (cause instanceof RocketMQError && errors.some(isOutcomeUnknown)) noteOutcomeUnknown(cause)
+  if (cause instanceof RocketMQError) noteMayBeStored(cause, bulk.mayHaveStoredFailed)
   const stored = Object.keys(results).map(Number)
   if (stored.length === 0 || !(cause instanceof RocketMQError)) throw cause
   throw new PartialBatchError(topic, Object.values(results), list.length, cause, stored)

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { noteMayBeStored } from '../../client/send/outcome.js'
 import type { RocketMQError } from '../../errors.js'
 import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
@@ -92,10 +93,10 @@ export class PendingRequests {
       request.progress = 'SENDING'
       send(prepared, args, { timeoutMs, signal: args.signal }, error => {
         if (error === undefined) request.progress = 'SENT'
-        else request.fail(error)
+        else request.sendFailed(error)
       })
     } catch (error) {
-      request.fail(asRocketMQError(error))
+      request.sendFailed(asRocketMQError(error))
     }
   }
 }
@@ -147,7 +148,13 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     this.#end(undefined, reply)
   }
 
+  sendFailed(error: RocketMQError): void {
+    this.#end(error, undefined)
+  }
+
+  /** Ends the wait, while the send may still be in flight. */
   fail(error: RocketMQError): void {
+    noteMayBeStored(error, this.progress !== 'GREETING')
     this.#end(error, undefined)
   }
 

@@ -1,0 +1,139 @@
+/** Every form of a send meets the same failures on plain masters. */
+import assert from 'node:assert/strict'
+import { pipeline } from 'node:stream/promises'
+import { type TestContext, describe, it } from 'node:test'
+import { ConnectionError } from '../../../ts/errors.js'
+import type { MessageInit } from '../../../ts/message/message.js'
+import { Producer } from '../../../ts/producer/producer.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
+
+const MESSAGE = { topic: 'T', body: 'b' }
+const KEYED = { ...MESSAGE, orderingKey: 'k' }
+const RESET = new ConnectionError('reset', 'a:10911')
+const DOWN = new ConnectionError('refused', 'a:10911', { outage: true })
+const BUSY = { code: 2, remark: 'busy' }
+
+type Failure = ConnectionError | { code: number; remark: string }
+
+const FORMS: Record<string, (producer: Producer, message: MessageInit) => Promise<unknown>> = {
+  'a promise': (producer, message) => producer.send(message),
+  'a callback': (producer, message) =>
+    new Promise((resolve, reject) => producer.send(message, (error, sent) => (error ? reject(error) : resolve(sent)))),
+  'a list': (producer, message) => producer.sendBatch([message]),
+  'a stream': (producer, message) => pipeline([message], producer.asWritable())
+}
+
+async function setUp(t: TestContext, { isOwn = false, queues = { a: 4, b: 4 } as Record<string, number> } = {}) {
+  mockTimers(t)
+  const remoting = new FakeRemoting()
+  const brokers = {
+    attempts: [] as string[],
+    fail: (_name: string, _queueId: number): Failure | undefined => undefined
+  }
+  remoting.route({ T: queues })
+  if (isOwn)
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+  remoting.onSend = ({ pending, template: { brokerName, queueId } }) => {
+    brokers.attempts.push(brokerName)
+    const failure = brokers.fail(brokerName, queueId)
+    if (failure === undefined) pending.onSent(0, queueId, 0, 0, '0A00000100002A9F0000000000000001', true, undefined)
+    else if (failure instanceof ConnectionError) pending.onFailed(failure)
+    else pending.onResponse({ ...failure, version: 0, extFields: {}, body: Buffer.alloc(0) })
+  }
+  const producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
+  await producer.start()
+  t.after(() => producer.shutdown())
+  /** Lets time pass until it has settled. */
+  async function settled<T>(promise: Promise<T>): Promise<T> {
+    const ended = Promise.allSettled([promise])
+    while (!(await Promise.race([ended, settle()]))) t.mock.timers.tick(100)
+    return promise
+  }
+  await settled(producer.send(MESSAGE))
+  await settle()
+  brokers.attempts = []
+  const failWith = (...failures: Failure[]): void => void (brokers.fail = () => failures.shift())
+  return { remoting, producer, brokers, failWith, settled }
+}
+
+for (const [form, send] of Object.entries(FORMS)) {
+  describe(`a send with ${form}`, () => {
+    it('outlasts any number of refusals that are temporary', async t => {
+      const { producer, brokers, failWith, settled } = await setUp(t)
+      for (const message of [MESSAGE, KEYED]) {
+        failWith(...Array<Failure>(8).fill(BUSY))
+        await settled(send(producer, message))
+      }
+      assert.equal(brokers.attempts.length, 18)
+    })
+
+    it('outlasts any number of resets where the broker recognizes a retry', async t => {
+      const { producer, brokers, failWith, settled } = await setUp(t, { isOwn: true })
+      failWith(...Array<Failure>(8).fill(RESET))
+      await settled(send(producer, KEYED))
+      assert.equal(brokers.attempts.length, 9)
+    })
+
+    it("has two retries after resets on Apache's broker, and says that it may be stored", async t => {
+      const { producer, brokers, settled } = await setUp(t)
+      brokers.fail = () => RESET
+      for (const message of [MESSAGE, KEYED])
+        await assert.rejects(settled(send(producer, message)), { mayBeStored: true })
+      assert.equal(brokers.attempts.length, 6)
+    })
+
+    it('says whether any of its attempts may be stored, whichever was the last', async t => {
+      const { producer, brokers, settled } = await setUp(t)
+      brokers.fail = () => (brokers.attempts.length === 1 ? RESET : BUSY)
+      await assert.rejects(settled(send(producer, KEYED)), { mayBeStored: true, responseCode: 2 })
+      await assert.rejects(settled(send(producer, KEYED)), { mayBeStored: false, responseCode: 2 })
+    })
+
+    it('returns to the broker that would recognize it, and moves on only if that is down', async t => {
+      const { producer, brokers, failWith, settled } = await setUp(t, { isOwn: true })
+      failWith(RESET, DOWN)
+      await settled(send(producer, MESSAGE))
+      assert.match(brokers.attempts.join(''), /^(aab|bba)$/)
+    })
+  })
+}
+
+describe('a refusal that contradicts the route', () => {
+  it('fails no send without a key when a topic shrinks', async t => {
+    const { remoting, producer, brokers, settled } = await setUp(t, { queues: { a: 8 } })
+    remoting.route({ T: { a: 1 } })
+    brokers.fail = (_, id) => (id === 0 ? undefined : { code: 29, remark: `request queueId[${id}] is illegal` })
+    await settled(Promise.all(Array.from({ length: 16 }, () => producer.send(MESSAGE))))
+  })
+
+  for (const code of [16, 17]) {
+    it(`with the code ${code} takes that broker out of the rotation`, async t => {
+      const { remoting, producer, brokers, settled } = await setUp(t)
+      remoting.route({ T: { a: 4 } })
+      brokers.fail = name => (name === 'b' ? { code, remark: 'no' } : undefined)
+      for (let count = 0; count < 32; count++) await settled(producer.send(MESSAGE)).then(() => settle())
+      assert.equal(brokers.attempts.filter(name => name === 'b').length, 1)
+    })
+  }
+})
+
+it('a master that is away keeps its keys for 35 seconds, and no other key moves', async t => {
+  const { remoting, producer, brokers, settled } = await setUp(t, { queues: { a: 4, b: 4, c: 4 } })
+  const queueOf = (orderingKey: string) =>
+    producer.send({ ...MESSAGE, orderingKey }).then(
+      ({ messageQueue: mq }) => `${mq.brokerName}${mq.queueId}`,
+      () => 'failed'
+    )
+  const sendAll = () => settled(Promise.all(Array.from({ length: 24 }, (_, n) => queueOf(`key-${n}`))))
+  const before = await sendAll()
+  remoting.route({ T: { a: 4, c: 4 } })
+  brokers.fail = name => (name === 'b' ? DOWN : undefined)
+  const startMs = Date.now()
+  const whileAway = before.map(queue => (queue.startsWith('b') ? 'failed' : queue))
+  assert.ok(whileAway.includes('failed'))
+  while (Date.now() - startMs < 35_000) assert.deepEqual(await sendAll(), whileAway)
+  t.mock.timers.tick(1_000)
+  assert.ok(!(await sendAll()).includes('failed'))
+})
