@@ -126,18 +126,16 @@ describe('a producer whose broker', () => {
   })
 
   for (const code of [1, 2, 14, 16, 17, 204, 205]) {
-    it(`answers ${code} sends to another broker, by callback reports it`, async () => {
+    it(`answers ${code} sends to another broker, with a promise and with a callback`, async () => {
       await using setting = await setUp({}, 'a', 'b')
       const { cluster, producer } = setting
       cluster.onSend = ({ request, socket }, count) =>
         socket.write(count % 2 === 1 ? reply(request, { code, remark: 'not now' }) : stored(request))
       assert.equal((await producer.send(MESSAGE)).sendStatus, 'SEND_OK')
       assert.notEqual(cluster.sends[0]?.broker, cluster.sends[1]?.broker)
-      const error = await new Promise(resolve => producer.send(MESSAGE, resolve))
-      assert.ok(error instanceof SendError)
-      assert.equal(error.responseCode, code)
-      assert.match(error.message, /not now/)
-      assert.equal(cluster.sends.length, 3)
+      assert.equal((await withCallback(producer)).sendStatus, 'SEND_OK')
+      assert.notEqual(cluster.sends[2]?.broker, cluster.sends[3]?.broker)
+      assert.equal(cluster.sends.length, 4)
     })
   }
 
@@ -158,12 +156,13 @@ describe('a producer whose broker', () => {
       assert.equal(cluster.sends[2]?.socket, second?.socket)
     })
 
-    it(`asks for it again and again fails, with ${form}, as one that cannot be reached`, async () => {
+    it(`asks for it again and again is waited for, with ${form}, as one that cannot be reached`, async () => {
       await using setting = await setUp({ retryTimesWhenSendFailed: 1, retryTimesWhenSendAsyncFailed: 1 })
       const { cluster, producer } = setting
-      cluster.onSend = ({ request, socket }) => socket.write(reply(request, { code: 1500 }))
-      await assert.rejects(send(producer), { code: 'RMQ_SEND', clientErrorCode: 10001 })
-      assert.equal(cluster.sends.length, 4)
+      cluster.onSend = ({ request, socket }, count) =>
+        socket.write(count <= 6 ? reply(request, { code: 1500 }) : stored(request))
+      await send(producer)
+      assert.equal(cluster.sends.length, 7)
     })
   }
 

@@ -63,7 +63,7 @@ for (const [form, send] of Object.entries(FORMS)) {
     it('outlasts any number of refusals that are temporary', async t => {
       const { producer, brokers, failWith, settled } = await setUp(t)
       for (const message of [MESSAGE, KEYED]) {
-        failWith(...Array<Failure>(8).fill(BUSY))
+        failWith(...Array.from({ length: 8 }, () => BUSY))
         await settled(send(producer, message))
       }
       assert.equal(brokers.attempts.length, 18)
@@ -71,7 +71,7 @@ for (const [form, send] of Object.entries(FORMS)) {
 
     it('outlasts any number of resets where the broker recognizes a retry', async t => {
       const { producer, brokers, failWith, settled } = await setUp(t, { isOwn: true })
-      failWith(...Array<Failure>(8).fill(RESET))
+      failWith(...Array.from({ length: 8 }, () => RESET))
       await settled(send(producer, KEYED))
       assert.equal(brokers.attempts.length, 9)
     })
@@ -89,6 +89,14 @@ for (const [form, send] of Object.entries(FORMS)) {
       brokers.fail = () => (brokers.attempts.length === 1 ? RESET : BUSY)
       await assert.rejects(settled(send(producer, KEYED)), { mayBeStored: true, responseCode: 2 })
       await assert.rejects(settled(send(producer, KEYED)), { mayBeStored: false, responseCode: 2 })
+    })
+
+    it('asks no broker twice whose quota is used up', async t => {
+      const { producer, brokers, settled } = await setUp(t)
+      brokers.fail = () => ({ code: 2, remark: '[QUOTA maxBytes] full' })
+      for (const message of [MESSAGE, KEYED])
+        await assert.rejects(settled(send(producer, message)), { quota: 'maxBytes' })
+      assert.equal(brokers.attempts.length, 3)
     })
 
     it('returns to the broker that would recognize it, and moves on only if that is down', async t => {

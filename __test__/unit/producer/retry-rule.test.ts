@@ -95,6 +95,8 @@ const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Par
   ]
 ]
 
+const refusal = (code: number, remark = 'no') => new BrokerError(code, remark, 'a:1', 310)
+
 describe('the retry rule', () => {
   for (const [failure, consequence, decisions] of TABLE) {
     it(`${failure}: the send ${consequence}`, () => {
@@ -115,7 +117,6 @@ describe('the retry rule', () => {
   })
 
   it('gives each error one outcome and one kind', () => {
-    const refusal = (code: number, remark = 'no') => new BrokerError(code, remark, 'a:1', 310)
     for (const [error, outcome, kind] of [
       [new ConnectionError('refused', 'a:1', { outage: true }), 'notSent', 'unreachable'],
       [new BusyError('too many requests'), 'notSent', 'temporary'],

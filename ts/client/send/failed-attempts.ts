@@ -87,13 +87,10 @@ export class FailedAttempts {
     return inDoubt !== undefined && !(inDoubt.recognizesRetry && inDoubt.brokerName === brokerName)
   }
 
-  /** A broker that has no room for the user's connection closes it, so a retry there would fail without naming the quota. */
+  /** A quota that is not a rate would refuse again, or close the connection so that the error would not name it. */
   kindAt(brokerName: string): FailureKind {
-    const refusesConnection = (attempt: FailedAttempt): boolean =>
-      attempt.brokerName === brokerName &&
-      attempt.error instanceof BrokerError &&
-      attempt.error.quota === 'maxConnections'
-    return this.#all.some(refusesConnection) ? 'permanent' : this.#last.kind
+    const wouldRefuse = this.#all.some(attempt => attempt.brokerName === brokerName && isOverLimit(attempt))
+    return wouldRefuse ? 'permanent' : this.#last.kind
   }
 
   /**
@@ -119,6 +116,10 @@ export class FailedAttempts {
     this.limited++
     this.#inDoubt = attempt
   }
+}
+
+function isOverLimit({ error, kind }: FailedAttempt): boolean {
+  return error instanceof BrokerError && error.quota !== undefined && kind !== 'overRate'
 }
 
 function isSameFailure(one: FailedAttempt, other: FailedAttempt): boolean {
