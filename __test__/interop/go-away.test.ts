@@ -149,19 +149,12 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
       await Promise.all(senders)
     }
     assert.deepEqual(anywhere.errors, [], 'there was another broker all the time')
-    const reasons = there.errors.map(error => {
-      assert.ok(error instanceof SendError, String(error))
-      const { attempts } = error
-      for (const { brokerName, queueId } of attempts) assert.deepEqual([brokerName, queueId], ['leaving', 0])
-      // One that has waited for the broker has a second attempt if it reaches it and gets no response.
-      assert.ok(
-        attempts.slice(0, -1).every(attempt => attempt.error.outage),
-        `repeated after it may have arrived: ${error}`
-      )
-      return attempts[0]!.error
-    })
-    for (const reason of reasons) assert.match(reason.code, /^RMQ_(?:CONNECTION|ROUTE)$/, String(reason))
-    assert.ok(reasons.some(({ message }) => message === 'broker leaving is going away (GO_AWAY)'))
+    for (const error of there.errors) {
+      assert.ok(error instanceof SendError && error.retryable, String(error))
+      for (const { brokerName, queueId } of error.attempts) assert.deepEqual([brokerName, queueId], ['leaving', 0])
+      const waitedMs = Number(/ (\d+) ms: /.exec(error.message)![1])
+      assert.ok(error.mayBeStored || waitedMs >= 9_900, `gave up although nothing was stored: ${error}`)
+    }
     const end = events.find(event => event.type === 'disconnect' && event.address === leaving.address)
     assert.match((end as { reason: string }).reason, /asked for another connection \(GO_AWAY\)/)
     await using member = await client.join({ nameServer: nameServer.address, topic: TOPIC, group: 'after_going' })
