@@ -44,6 +44,7 @@ export interface CompletionSink {
   failed(token: number, entry: number, failure: Failure): void
   requested(channel: number, opaque: number, oneway: boolean, request: RemotingCommand): void
   closed(address: string, reason: string): void
+  healthChanged(address: string, fault: string | undefined): void
 }
 
 /** Reads packed completions. The layout, little endian, is documented in `crates/node/src/completions.rs`. */
@@ -111,13 +112,22 @@ export class CompletionReader {
         case 9:
           this.#sink.compressed(token, this.#u32(at))
           break
-        default: {
-          const reasonStart = at + 8 + this.#u32(at)
-          this.#sink.closed(this.#text(at + 8, this.#u32(at)), this.#text(reasonStart, this.#u32(at + 4)))
-        }
+        case 10:
+          this.#sink.healthChanged(this.#address(at), this.#reason(at) || undefined)
+          break
+        default:
+          this.#sink.closed(this.#address(at), this.#reason(at))
       }
       start = next
     }
+  }
+
+  #address(at: number): string {
+    return this.#text(at + 8, this.#u32(at))
+  }
+
+  #reason(at: number): string {
+    return this.#text(at + 8 + this.#u32(at), this.#u32(at + 4))
   }
 
   #readSent(at: number): Sent {

@@ -50,6 +50,9 @@ export type RequestHandler = (
   request: RemotingCommand
 ) => RemotingResponse | undefined | Promise<RemotingResponse | undefined>
 
+/** Is told why a server is silent or takes no connection, and `undefined` when it responds again. */
+export type HealthHandler = (address: string, fault: string | undefined) => void
+
 /** Response code for an unknown request code. */
 const REQUEST_CODE_NOT_SUPPORTED = 3
 /** Response code for a handler that threw. */
@@ -113,6 +116,7 @@ export class RemotingClient {
   #keepAlive: NodeJS.Timeout | undefined
   #requestHandler: RequestHandler = () => undefined
   #closeHandler: (address: string, reason: string) => void = () => undefined
+  #healthHandler: HealthHandler = () => undefined
   #faultHandler: ErrorReporter = () => undefined
   #closed = false
   readonly #hooks: RPCHooks | undefined
@@ -345,6 +349,11 @@ export class RemotingClient {
     this.#closeHandler = handler
   }
 
+  /** Called when a server's health changes. */
+  setHealthHandler(handler: HealthHandler): void {
+    this.#healthHandler = handler
+  }
+
   /** Called with a failure that concerns no request. */
   setFaultHandler(handler: ErrorReporter): void {
     this.#faultHandler = handler
@@ -567,6 +576,8 @@ export class RemotingClient {
       for (const { address, writer } of this.#byIndex) {
         this.#native.channel(address)
         writer.reset()
+        // The new channel takes its server for healthy, so it would report no recovery.
+        this.#healthHandler(address, undefined)
       }
       this.#byIndex.forEach(({ address }) => this.#onClosed(address, reason))
     }
@@ -610,6 +621,7 @@ export class RemotingClient {
         this.#takeIfEnded(token, waiter)
       },
       requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),
+      healthChanged: (address, fault) => this.#healthHandler(address, fault),
       closed: (address, reason) => this.#onClosed(address, reason)
     }
   }

@@ -231,7 +231,7 @@ impl NativeChannels {
     #[napi(catch_unwind)]
     pub fn probe(&self, channel: u32, template: u32, token: u32, timeout_ms: u32) -> Result<()> {
         let timeout = Some(Duration::from_millis(timeout_ms.into()));
-        let terms = Terms { timeout, is_patient: true, ..in_subqueue_of(template) };
+        let terms = Terms { timeout, is_patient: true, is_probe: true, ..in_subqueue_of(template) };
         self.channel_at(channel)?
             .submit(|submission| submission.add(self.handler.request(token, Kind::Probe), terms, &[]));
         Ok(())

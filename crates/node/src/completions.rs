@@ -17,6 +17,7 @@
 //! 7 PULLED_PART as PULLED, but the request continues
 //! 8 WRITTEN     nothing: the socket has taken the one-way requests
 //! 9 COMPRESSED  u32 bytes of the batch's entries; the request continues
+//! 10 HEALTH     as CLOSED; the reason is empty if the server responds again
 //! ext           u32 key len | u32 value len | key | value
 //! ```
 //! Records are padded to a multiple of four bytes. Bodies are fetched one by one, by their index.
@@ -329,7 +330,16 @@ impl Completions {
 
     /// A connection's end.
     pub fn closed(&mut self, address: &str, reason: &str) {
-        let mut record = RecordWriter::begin(&mut self.bytes, 6, Target::all(0));
+        self.about_server(6, address, reason);
+    }
+
+    /// A server has stopped responding, or responds again.
+    pub fn health(&mut self, address: &str, fault: &str) {
+        self.about_server(10, address, fault);
+    }
+
+    fn about_server(&mut self, kind: u32, address: &str, reason: &str) {
+        let mut record = RecordWriter::begin(&mut self.bytes, kind, Target::all(0));
         record.u32(length(address.len())).u32(length(reason.len())).text(address).text(reason);
         record.end();
     }

@@ -60,6 +60,7 @@ impl<'a> Envelope<'a> {
             timeout: if mode == MODE_ONEWAY { None } else { timeout },
             is_patient: mode == MODE_PATIENT,
             is_long_poll: matches!(code, POP_MESSAGE | POP_LITE_MESSAGE | NOTIFICATION | READ_MESSAGES),
+            is_probe: false,
             key: (token != NONE).then_some(token),
         };
         Ok(Self {

@@ -171,6 +171,10 @@ impl ChannelHandler for Handler {
         self.completions.lock().closed(address, reason);
     }
 
+    fn health_changed(&self, address: &str, fault: Option<&str>) {
+        self.completions.lock().health(address, fault.unwrap_or_default());
+    }
+
     fn panicked(&self, reason: String) {
         self.panic.get_or_init(|| reason);
         if let Some(wake) = &*self.wake.lock() {

@@ -39,7 +39,9 @@ impl<H: ChannelHandler> Channel<H> {
             Err(cause) => {
                 let mut state = self.state.lock();
                 state.phase = Phase::Idle;
-                return self.fail_queued(&mut state, &self.cannot_connect(&cause), |_| true);
+                let failure = self.cannot_connect(&cause);
+                self.note_health(Some(&failure.message));
+                return self.fail_queued(&mut state, &failure, |_| true);
             }
         };
         let linger = connection.linger();

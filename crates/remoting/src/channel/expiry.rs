@@ -32,10 +32,12 @@ impl<H: ChannelHandler> Channel<H> {
             self.expire_in_flight(wire, &mut sweep);
             wire.close_if_unused();
         }
-        let mut is_dead = state.phase.wire().is_some_and(|wire| self.expire_in_flight(wire, &mut sweep));
-        is_dead |= self.expire_queued(state, &mut sweep);
+        let mut is_silent = state.phase.wire().is_some_and(|wire| self.expire_in_flight(wire, &mut sweep));
+        is_silent |= self.expire_queued(state, &mut sweep);
         // A check knows better: after a pause of this process, the responses may be waiting unread.
-        if is_dead && let Phase::Open(wire) = &state.phase {
+        if let Phase::Open(wire) = &state.phase
+            && self.judge_silence(wire, is_silent, &mut sweep)
+        {
             // Its end wakes the handler, whose retries then find a channel that connects again.
             wire.connection.close("it was silent for the whole time of a request that timed out");
             return sweep.next_ms;
@@ -45,7 +47,17 @@ impl<H: ChannelHandler> Channel<H> {
         sweep.next_ms
     }
 
-    /// Returns whether the connection counts as dead.
+    /// Reports a silent server, and returns whether its connection has to be closed. Closing it would leave the sends
+    /// in flight in doubt, and their retries could duplicate them.
+    fn judge_silence(&self, wire: &Wire<H::Pending>, has_timed_out: bool, sweep: &mut Sweep) -> bool {
+        let in_flight = wire.in_flight.lock();
+        if has_timed_out || in_flight.overdue_at_ms().is_some_and(|at_ms| sweep.is_due(at_ms)) {
+            self.note_health(Some(&format!("no response from {}", self.address)));
+        }
+        has_timed_out && !in_flight.tolerates_silence(sweep.now_ms)
+    }
+
+    /// Returns whether the connection counts as silent.
     fn expire_in_flight(&self, wire: &Wire<H::Pending>, sweep: &mut Sweep) -> bool {
         let InFlight { requests, progress, unconfirmed_oneway, .. } = &mut *wire.in_flight.lock();
         let due = requests.extract_if(|serial, entry| sweep.is_due(progress.deadline_ms(*serial, &mut entry.timing)));
@@ -61,19 +73,19 @@ impl<H: ChannelHandler> Channel<H> {
         {
             progress.end_stretches(*serial);
         }
-        let mut is_dead = false;
+        let mut is_silent = false;
         for (_, entry) in due {
-            is_dead |= progress.note_timeout(entry.timing, sweep.now_ms);
+            is_silent |= progress.note_timeout(entry.timing, sweep.now_ms);
             self.shared.handler.failed(entry.pending, self.timed_out(&entry.timing, Awaited::Response));
         }
-        is_dead
+        is_silent
     }
 
-    /// Returns whether the connection counts as dead.
+    /// Returns whether the connection counts as silent.
     fn expire_queued(&self, State { phase, queue, .. }: &mut State<H>, sweep: &mut Sweep) -> bool {
         let mut in_flight = phase.wire().map(|wire| wire.in_flight.lock());
         let awaited = if matches!(phase, Phase::Open(_)) { Awaited::Turn } else { Awaited::Connection };
-        let (mut due, mut is_dead) = (Vec::new(), false);
+        let (mut due, mut is_silent) = (Vec::new(), false);
         for (ticket, timing, is_held) in queue.timings() {
             if is_held {
                 timing.note_held_until(sweep.now_ms);
@@ -81,7 +93,7 @@ impl<H: ChannelHandler> Channel<H> {
             let progress = if is_held { None } else { in_flight.as_mut().map(|in_flight| &mut in_flight.progress) };
             let extended_ms = progress.as_ref().map(|progress| progress.deadline_ms(u64::MAX, timing));
             if sweep.is_due(extended_ms.unwrap_or(timing.deadline_ms())) {
-                is_dead |= progress.is_some_and(|progress| progress.note_timeout(*timing, sweep.now_ms));
+                is_silent |= progress.is_some_and(|progress| progress.note_timeout(*timing, sweep.now_ms));
                 due.push((ticket, if is_held { Awaited::Compression } else { awaited }));
             }
         }
@@ -89,7 +101,7 @@ impl<H: ChannelHandler> Channel<H> {
             let Some(queued) = queue.remove(ticket) else { continue };
             self.shared.handler.not_sent(queued.request, self.timed_out(&queued.timing, awaited));
         }
-        is_dead
+        is_silent
     }
 
     pub(super) fn timed_out(&self, timing: &Timing, awaited: Awaited) -> Failure {

@@ -10,6 +10,7 @@ mod connect;
 mod ending;
 mod expiry;
 mod frames;
+mod health;
 mod progress;
 mod queue;
 mod service;
@@ -38,6 +39,8 @@ pub struct Channel<H: ChannelHandler> {
     /// Held while frames are written, which keeps them in order. A response needs only the lock of its [`Wire`], which
     /// is taken after this one.
     state: Mutex<State<H>>,
+    /// What the handler was last told of the server. It outlasts connections.
+    is_sick: Mutex<bool>,
 }
 
 struct State<H: ChannelHandler> {
@@ -81,7 +84,7 @@ impl<H: ChannelHandler> Channel<H> {
             buffers: Buffers::default(),
             postponed_leave: None,
         };
-        Self { address: address.to_owned(), shared, state: Mutex::new(state) }
+        Self { address: address.to_owned(), shared, state: Mutex::new(state), is_sick: Mutex::new(false) }
     }
 
     /// `host:port` as given.

@@ -129,7 +129,17 @@ impl Progress {
         timing
     }
 
-    /// Returns whether the connection counts as dead, now that this request has timed out.
+    /// When the connection has last shown life.
+    pub fn life_ms(&self) -> u64 {
+        self.life_ms
+    }
+
+    /// For how long requests have been timing out without a sign of life.
+    pub fn silence_ms(&self, now_ms: u64) -> u64 {
+        self.silent_since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms))
+    }
+
+    /// Returns whether the connection counts as silent, now that this request has timed out.
     pub fn note_timeout(&mut self, timing: Timing, now_ms: u64) -> bool {
         let Some(since_ms) = self.with_bulk(timing).silent_since_ms(self.life_ms) else { return false };
         let since_ms = self.silent_since_ms.map_or(since_ms, |earlier| earlier.min(since_ms));

@@ -97,6 +97,7 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
 
     fn serve(&self, _: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
         let now_ms = self.note_life();
+        self.channel.note_health(None);
         let is_large = burst.unserved_bytes() >= BULK_BYTES;
         while let Some(command) = burst.next_command() {
             if command.is_response() {

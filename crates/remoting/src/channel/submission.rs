@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::frames::Frames;
+use super::health::MAX_SILENCE_MS;
 use super::queue::{Content, Queued, Ticket};
 use super::terms::{Terms, Timing};
 use super::wire::Wire;
@@ -42,6 +43,9 @@ impl<H: ChannelHandler> Submission<'_, H> {
         let Some(wire) = &self.wire else { unreachable!("only a connection has room") };
         let check_at_ms = timing.terms.is_long_poll.then(|| channel.next_check_ms(wire, now_ms));
         self.sweep_at_ms = self.sweep_at_ms.min(timing.deadline_ms()).min(check_at_ms.unwrap_or(u64::MAX));
+        if timing.terms.is_awaited_send() {
+            self.sweep_at_ms = self.sweep_at_ms.min(now_ms + MAX_SILENCE_MS);
+        }
         let mut frames = Frames { channel, wire, buffers: &mut self.state.buffers, timing, now_ms };
         channel.shared.handler.frame(request, bytes, &mut frames);
     }

@@ -23,8 +23,17 @@ pub struct Terms {
     pub is_patient: bool,
     /// The peer holds it on purpose, and responds to later requests meanwhile.
     pub is_long_poll: bool,
+    /// Nobody waits for its response, which only shows that the sends before it have arrived.
+    pub is_probe: bool,
     /// Names it for [`Channel::withdraw`](super::Channel::withdraw).
     pub key: Option<u32>,
+}
+
+impl Terms {
+    /// Whether it is a send that somebody waits for.
+    pub(super) fn is_awaited_send(self) -> bool {
+        self.subqueue != Subqueue::Control && self.timeout.is_some() && !self.is_probe
+    }
 }
 
 /// The time of one request.

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::check::Quiet;
+use super::health::MAX_SILENCE_MS;
 use super::progress::Progress;
 use super::terms::Timing;
 use crate::connection::Connection;
@@ -113,6 +114,23 @@ fn latest_serial(opaque: i32, last_serial: u64) -> Option<u64> {
 }
 
 impl<P> InFlight<P> {
+    fn sends(&self) -> impl Iterator<Item = &Entry<P>> {
+        self.requests.values().filter(|entry| entry.timing.terms.is_awaited_send())
+    }
+
+    /// Whether a send was given the time to outlast a pause of the server as long as the present silence. This goes by
+    /// its whole timeout, because a steady flow of sends always has one with some time left.
+    pub fn tolerates_silence(&self, now_ms: u64) -> bool {
+        let silence_ms = self.progress.silence_ms(now_ms);
+        self.sends().any(|entry| entry.timing.timeout_ms() > silence_ms)
+    }
+
+    /// When the sends will have waited too long for a sign of life.
+    pub fn overdue_at_ms(&self) -> Option<u64> {
+        let oldest_ms = self.sends().map(|entry| entry.written_ms).min()?;
+        Some(oldest_ms.max(self.progress.life_ms()) + MAX_SILENCE_MS + self.progress.transit_ms())
+    }
+
     pub fn note_response(&mut self, serial: u64, now_ms: u64) {
         let written_ms = self.requests.get(&serial).map(|entry| entry.written_ms);
         self.progress.note_response(serial, written_ms, now_ms);
