@@ -4,6 +4,7 @@ import { ClientErrorCode, RouteError, TimeoutError, doctorHint, toError } from '
 import type { MessageQueue } from '../message/message-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
+import { AbsentMasters } from './absent-masters.js'
 import { BrokerApi } from './broker-api.js'
 import { BrokerFeatures } from './broker-features.js'
 import type { ClientConfig } from './client-config.js'
@@ -27,6 +28,7 @@ import { TunneledNameServers } from './tunneled-name-servers.js'
 import { RouteTable } from './route-table.js'
 import { ScheduledTasks } from './scheduled-tasks.js'
 import { Windows } from './send/window.js'
+import { ServerHealth } from './server-health.js'
 import { ServiceState, notRunning } from './service-state.js'
 import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
@@ -129,6 +131,10 @@ export class ClientInstance {
   readonly features: BrokerFeatures
   /** How much each connection may have in flight. */
   readonly windows = new Windows()
+  /** Which servers do not respond. */
+  readonly health: ServerHealth
+  /** Looks for masters that have left the routes. */
+  readonly absentMasters = new AbsentMasters(topic => this.#topicRoutes.refreshIfUsed(topic))
   /** Follows failovers. */
   readonly masters: MasterWatch
   /** Sends the retry copies of consumers when a broker refuses a send-back. */
@@ -169,6 +175,7 @@ export class ClientInstance {
     this.clientId = clientId
     this.config = config
     this.remoting = createRemoting()
+    this.health = new ServerHealth(this.remoting, config.mqClientApiTimeout)
     this.brokerApi = new BrokerApi(this.remoting)
     this.reads = new Reads(this.remoting, config.mqClientApiTimeout)
     this.features = new BrokerFeatures(this.remoting, clientId, (address, { compresses }) => {
@@ -298,7 +305,7 @@ export class ClientInstance {
 
   /** A name server announced this topic; fetches its route if a member needs it. */
   topicAppeared(topic: string): void {
-    void this.#topicRoutes.appeared(topic)
+    void this.#topicRoutes.refreshIfUsed(topic)
   }
 
   /**
@@ -322,6 +329,18 @@ export class ClientInstance {
     const found = this.routes.findBroker(brokerName, MASTER_ID)
     if (found === undefined || found.slave) throw this.brokerNotExist(brokerName)
     return found.address
+  }
+
+  /** The address of any broker of a topic, a healthy one if possible. */
+  anyBrokerAddress(topic: string): string | undefined {
+    const brokers = this.health.preferred(this.routes.brokersOf(topic))
+    return brokers[Math.floor(Math.random() * brokers.length)]?.address
+  }
+
+  /** Whether sends to this broker would go to a sick server. */
+  isMasterSick(brokerName: string): boolean {
+    const address = this.routes.masterAddress(brokerName)
+    return address !== undefined && (this.health.isSick(address) || this.health.isSick(this.sendAddress(address)))
   }
 
   /** The address for sends to a broker: its VIP channel, if enabled (`common/MixAll.java#brokerVIPChannel`). */
@@ -422,6 +441,7 @@ export class ClientInstance {
     const processor = new ClientRemotingProcessor(this)
     this.remoting.setRequestHandler((address, request) => processor.processRequest(address, request))
     this.remoting.setCloseHandler((address, reason) => this.#closed(address, reason))
+    this.remoting.setHealthHandler((address, fault) => this.health.note(address, fault))
     this.remoting.setFaultHandler(this.report)
     this.#schedule()
     if (this.followers === undefined) this.#producers.set(CLIENT_INNER_PRODUCER_GROUP, this.innerProducer)
@@ -435,6 +455,7 @@ export class ClientInstance {
     this.#tasks.stop()
     this.#heartbeats.stop()
     this.masters.stop()
+    this.absentMasters.stop()
     this.innerProducer.stop()
     await this.remoting.close()
   }
@@ -492,7 +513,8 @@ export class ClientInstance {
       waitOptions: () => this.waitOptions(),
       producers: () => this.#producers.values(),
       consumers: () => (this.followers === undefined ? this.#consumers.values() : [this.followers]),
-      changed: (topic, route) => {
+      changed: (topic, route, before) => {
+        this.absentMasters.routeChanged(topic, before, route)
         const brokers = route.brokerDatas.map(data => [data.brokerName, data.brokerAddrs.get(MASTER_ID) ?? ''])
         this.emit({ type: 'routeChange', topic, brokers: Object.fromEntries(brokers) as Record<string, string> })
         this.#heartbeats.toNew()
@@ -509,6 +531,7 @@ export class ClientInstance {
       brokerApi,
       features,
       report,
+      health: this.health,
       v2: this.config.useHeartbeatV2,
       producerGroups: () => [...this.#producers.keys()],
       consumers: () => [...this.#consumers.values()].flatMap(consumer => consumer.consumerData() ?? []),

@@ -8,6 +8,7 @@ import type { ConsumerData } from './heartbeat.js'
 import { encodeHeartbeat } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { RouteTable } from './route-table.js'
+import type { ServerHealth } from './server-health.js'
 import { timers } from '../timers.js'
 
 /** The heartbeat interval for a disconnected broker, until it responds. */
@@ -24,6 +25,7 @@ export interface HeartbeatContext {
   readonly routes: RouteTable
   readonly brokerApi: BrokerApi
   readonly features: BrokerFeatures
+  readonly health: ServerHealth
   /** `useHeartbeatV2`: omits subscriptions that a broker already has. */
   readonly v2: boolean
   readonly report: ErrorReporter
@@ -69,7 +71,7 @@ export class HeartbeatService {
 
   /**
    * Sends a heartbeat to all masters, and to slaves too if there are consumers. Rounds do not overlap. Each sends the
-   * state at its start, and calls during a round share the next one.
+   * state at its start, and calls during a round share the next one. A round waits for no sick broker, unless all are.
    *
    * @returns false if there was no broker or no group
    */
@@ -146,7 +148,8 @@ export class HeartbeatService {
   async #toAll(): Promise<boolean> {
     const addresses = this.#wanted()
     if (addresses.length === 0) return false
-    await Promise.all(addresses.map(address => this.#to(address)))
+    const heartbeats = addresses.map(address => ({ address, sent: this.#to(address) }))
+    await Promise.all(this.#context.health.preferred(heartbeats).map(({ sent }) => sent))
     return true
   }
 

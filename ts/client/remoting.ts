@@ -15,6 +15,7 @@ export type Remoting = Pick<
   | 'pull'
   | 'setRequestHandler'
   | 'setCloseHandler'
+  | 'setHealthHandler'
   | 'setFaultHandler'
   | 'setTunnelEntries'
   | 'leave'

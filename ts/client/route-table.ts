@@ -99,11 +99,12 @@ export class RouteTable {
     return undefined
   }
 
-  /** An address of any broker of the topic, its master if it has one (`BrokerData.java#selectBrokerAddr`). */
-  anyBrokerAddress(topic: string): string | undefined {
-    const brokers = this.#routes.get(topic)?.brokerDatas ?? []
-    const broker = brokers[Math.floor(Math.random() * brokers.length)]
-    return broker?.brokerAddrs.get(MASTER_ID) ?? broker?.brokerAddrs.values().next().value
+  /** One address of each broker of the topic, its master's if it has one (`BrokerData.java#selectBrokerAddr`). */
+  brokersOf(topic: string): FoundBroker[] {
+    return (this.#routes.get(topic)?.brokerDatas ?? []).flatMap(({ brokerAddrs }) => {
+      const address = brokerAddrs.get(MASTER_ID) ?? brokerAddrs.values().next().value
+      return address === undefined ? [] : { address, slave: !brokerAddrs.has(MASTER_ID) }
+    })
   }
 
   /** The addresses of all brokers in use; only those of masters when `mastersOnly`. */

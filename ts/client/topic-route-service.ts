@@ -15,7 +15,7 @@ export interface TopicRouteContext {
   producers(): Iterable<ProducerInner>
   consumers(): Iterable<Pick<ConsumerInner, 'subscribedTopics' | 'updateTopicRoute'>>
   /** A route was discovered or changed. */
-  changed(topic: string, route: TopicRouteData): void
+  changed(topic: string, route: TopicRouteData, before: TopicRouteData | undefined): void
   /** A regular refresh failed. */
   failed(error: unknown, doing: string): void
 }
@@ -65,8 +65,8 @@ export class TopicRouteService {
     await mapPaced(wanted, topic => this.#refresh(topic))
   }
 
-  /** Fetches the route of a topic that a name server announces, if a member uses it. Never rejects. */
-  async appeared(topic: string): Promise<void> {
+  /** Fetches the route of a topic, if a member uses it. Never rejects. */
+  async refreshIfUsed(topic: string): Promise<void> {
     if (this.#wanted().has(topic)) await this.#refresh(topic)
   }
 
@@ -98,12 +98,13 @@ export class TopicRouteService {
   #publish(topic: string, found: TopicRouteData): TopicRouteData {
     const { masters, routes, producers, consumers } = this.#context
     const route = masters.correct(found)
+    const before = routes.get(topic)
     const changed = routes.put(topic, route)
     for (const producer of producers()) {
       if (changed || producer.isPublishTopicNeedUpdate(topic)) producer.updateTopicRoute(topic, route)
     }
     for (const consumer of consumers()) consumer.updateTopicRoute(topic, route)
-    if (changed) this.#context.changed(topic, route)
+    if (changed) this.#context.changed(topic, route, before)
     return route
   }
 }

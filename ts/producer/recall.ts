@@ -50,7 +50,7 @@ export async function recallMessage(
   }
   const { brokerName } = decodeRecallHandle(recallHandle)
   if (table.get(topic) === undefined) await table.find(topic)
-  const address = instance.routes.masterAddress(brokerName) ?? instance.routes.anyBrokerAddress(topic)
+  const address = instance.routes.masterAddress(brokerName) ?? instance.anyBrokerAddress(topic)
   if (address === undefined) throw new RouteError(`no broker of topic ${topic} is known, so nothing was recalled`)
   const header = { producerGroup: config.producerGroup, topic, recallHandle, bname: brokerName }
   try {

@@ -27,8 +27,6 @@ export class MQFaultStrategy {
   readonly #tolerance: LatencyFaultTolerance
   readonly #latencyMax: readonly number[]
   readonly #notAvailableDuration: readonly number[]
-  readonly #isAvailable: (brokerName: string) => boolean
-  readonly #isReachable: (brokerName: string) => boolean
 
   constructor(options: FaultStrategyOptions, detector: ServiceDetector) {
     const tolerance = new LatencyFaultTolerance(detector, options.detectTimeout, options.detectInterval)
@@ -36,8 +34,6 @@ export class MQFaultStrategy {
     this.#tolerance = tolerance
     this.#latencyMax = options.latencyMax
     this.#notAvailableDuration = options.notAvailableDuration
-    this.#isAvailable = brokerName => tolerance.isAvailable(brokerName)
-    this.#isReachable = brokerName => tolerance.isReachable(brokerName)
   }
 
   /** Starts the detector if it is enabled. */
@@ -51,17 +47,14 @@ export class MQFaultStrategy {
   }
 
   /**
-   * The next round-robin queue on an available broker other than `lastBrokerName`; else on a reachable one other than
-   * `lastBrokerName`; else the next queue (`#selectOneMessageQueue`).
+   * The next round-robin queue on an available broker, or else on a reachable one (`#selectOneMessageQueue`).
    *
-   * @param resetIndex whether to restart the rotation at a random position, as retries do
+   * @param passes limits the brokers to choose from
    */
-  selectOneMessageQueue(info: TopicPublishInfo, lastBrokerName: string | undefined, resetIndex: boolean): MessageQueue {
-    if (resetIndex) info.resetIndex()
+  selectAmong(info: TopicPublishInfo, passes?: (brokerName: string) => boolean): MessageQueue | undefined {
     return (
-      info.selectAmong(lastBrokerName, this.#isAvailable) ??
-      info.selectAmong(lastBrokerName, this.#isReachable) ??
-      info.selectOneMessageQueue()
+      info.selectAmong(undefined, name => passes?.(name) !== false && this.#tolerance.isAvailable(name)) ??
+      info.selectAmong(undefined, name => passes?.(name) !== false && this.#tolerance.isReachable(name))
     )
   }
 

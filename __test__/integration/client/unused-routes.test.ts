@@ -39,7 +39,7 @@ async function twoBrokers(t: TestContext) {
     pollNameServerInterval: 100,
     heartbeatBrokerInterval: 100
   }
-  return { server, old, options, own }
+  return { server, old, admin, options, own }
 }
 
 function untilHealthyWith(consumer: { health(): Promise<ConsumerHealth> }, count: number): Promise<unknown> {
@@ -150,5 +150,22 @@ describe('a consumer that does not subscribe to any topic of a broker', () => {
     await producer.shutdown()
     await old.shutdown()
     await untilHealthyWith(consumer, 1)
+  })
+})
+
+describe('a consumer whose topic loses one of its masters', () => {
+  it('reports that master after it has left the route', async t => {
+    const { old, admin, options, own } = await twoBrokers(t)
+    await admin.topics.create('Both', { readQueueNums: 1, writeQueueNums: 1 })
+    const consumer = own(new PushConsumer(options))
+    consumer.subscribe('Both', '*', () => undefined)
+    await consumer.start()
+    await untilHealthyWith(consumer, 2)
+    await old.shutdown()
+    await until('its queues are released', async () =>
+      (await consumer.health()).queues.every(({ messageQueue }) => messageQueue.brokerName === 'new')
+    )
+    const { healthy, lag, brokers } = await consumer.health()
+    assert.deepEqual([healthy, lag, brokers.filter(({ reached }) => !reached).length], [false, NaN, 1])
   })
 })

@@ -59,14 +59,14 @@ describe('loading the package', () => {
   })
 
   it('runs no consumers, servers or administration for a producer', async () => {
-    const budget = { files: 8, modules: 180, builtIns: ['perf_hooks', 'stream'] }
+    const budget = { files: 8, modules: 190, builtIns: ['perf_hooks', 'stream'] }
     const { modules } = await assertLoadsWithin(`require('rocketmq-native').Producer`, budget)
     const unneeded = modules.filter(id => /^(consumer|server|store|admin|cluster)\//.test(id))
     assert.deepEqual(unneeded, [])
   })
 
   it('leaves the inner parts of consumers and of `Admin` for later with `import`', async () => {
-    const budget = { files: 8, modules: 250, builtIns: ['perf_hooks', 'stream'] }
+    const budget = { files: 8, modules: 260, builtIns: ['perf_hooks', 'stream'] }
     await assertLoadsWithin(`import('rocketmq-native')`, budget)
   })
 

@@ -2,7 +2,7 @@ import type { ClientConfig } from '../../../ts/client/client-config.js'
 import { ClientRegistry } from '../../../ts/client/client-registry.js'
 import type { Remoting } from '../../../ts/client/remoting.js'
 import { emptyBatch } from '../../../ts/remoting/pending-pull.js'
-import type { RequestHandler } from '../../../ts/remoting/remoting-client.js'
+import type { HealthHandler, RequestHandler } from '../../../ts/remoting/remoting-client.js'
 import type {
   ExtField,
   Flushable,
@@ -112,6 +112,7 @@ export class FakeRemoting implements Remoting {
   onProbe: (probe: FakePull) => void = probe => probe.answer({ code: 19 })
   requestHandler: RequestHandler = () => undefined
   closeHandler: (address: string, reason: string) => void = () => undefined
+  healthHandler: HealthHandler = () => undefined
   closed = false
   /** Addresses whose connections were given up. */
   readonly left: string[] = []
@@ -255,6 +256,10 @@ export class FakeRemoting implements Remoting {
 
   setCloseHandler(handler: (address: string, reason: string) => void): void {
     this.closeHandler = handler
+  }
+
+  setHealthHandler(handler: HealthHandler): void {
+    this.healthHandler = handler
   }
 
   setFaultHandler(): void {

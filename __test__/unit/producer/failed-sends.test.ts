@@ -145,3 +145,33 @@ it('a master that is away keeps its keys for 35 seconds, and no other key moves'
   t.mock.timers.tick(1_000)
   assert.ok(!(await sendAll()).includes('failed'))
 })
+
+describe('a send that may move', () => {
+  it('leaves a broker that would recognize its retry, if the connection was closed as silent', async t => {
+    const { remoting, producer, brokers, settled } = await setUp(t, { isOwn: true })
+    brokers.fail = name => {
+      if (brokers.attempts.length > 1) return undefined
+      remoting.healthHandler(`${name}:10911`, 'silent')
+      return RESET
+    }
+    await settled(producer.send(MESSAGE))
+    assert.deepEqual(brokers.attempts.toSorted(), ['a', 'b'])
+  })
+
+  it('tries each healthy master before it repeats one, and no sick one', async t => {
+    const { remoting, producer, brokers, failWith, settled } = await setUp(t, { queues: { a: 4, b: 4, c: 4, d: 4 } })
+    remoting.healthHandler('b:10911', 'silent')
+    failWith(BUSY, BUSY, BUSY, BUSY)
+    await settled(producer.send(MESSAGE))
+    assert.deepEqual(brokers.attempts.slice(0, 3).toSorted(), ['a', 'c', 'd'])
+    assert.ok(!brokers.attempts.includes('b'))
+  })
+
+  it('is sent although all masters are sick, which get one probe each', async t => {
+    const { remoting, producer, settled } = await setUp(t)
+    for (const name of ['a', 'b']) remoting.healthHandler(`${name}:10911`, 'silent')
+    t.mock.timers.tick(1000)
+    await settled(producer.send(MESSAGE))
+    assert.equal(remoting.requestsOf(RequestCode.UNREGISTER_CLIENT).length, 2)
+  })
+})

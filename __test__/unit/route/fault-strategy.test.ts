@@ -34,7 +34,7 @@ function setUp(t: TestContext, options: Partial<FaultStrategyOptions> = {}) {
   const info = new TopicPublishInfo('T', parseTopicRouteData(routeBody({ a: 2, b: 2, c: 2 })))
   /** The brokers of as many choices as there are queues. */
   const chosen = (last?: string) =>
-    new Set(info.messageQueues.map(() => strategy.selectOneMessageQueue(info, last, false).brokerName))
+    new Set(info.messageQueues.map(() => strategy.selectAmong(info, name => name !== last)?.brokerName))
   return { strategy, info, chosen, asked, up, gone, tick: (ms: number) => t.mock.timers.tick(ms) }
 }
 
@@ -86,7 +86,7 @@ describe('the fault strategy', () => {
     assert.deepEqual(chosen('b'), new Set(['c']))
   })
 
-  it('takes brokers that can be reached when none is available, any when none can be reached', t => {
+  it('takes brokers that can be reached when none is available, and none when none can be reached', t => {
     const { strategy, chosen } = setUp(t)
     strategy.updateFaultItem('a', 1, true, false)
     strategy.updateFaultItem('b', 1, true, true)
@@ -95,15 +95,7 @@ describe('the fault strategy', () => {
     assert.deepEqual(chosen('b'), new Set(['c']))
     strategy.updateFaultItem('b', 1, true, false)
     strategy.updateFaultItem('c', 1, true, false)
-    assert.deepEqual(chosen(), new Set(['a', 'b', 'c']))
-  })
-
-  it('begins turns anew for further attempts', t => {
-    const { strategy, info } = setUp(t)
-    t.mock.method(Math, 'random', () => 0)
-    assert.equal(strategy.selectOneMessageQueue(info, undefined, true), info.messageQueues[1])
-    assert.equal(strategy.selectOneMessageQueue(info, undefined, true), info.messageQueues[1])
-    assert.equal(strategy.selectOneMessageQueue(info, undefined, false), info.messageQueues[2])
+    assert.deepEqual(chosen(), new Set([undefined]))
   })
 })
 

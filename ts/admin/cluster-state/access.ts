@@ -95,8 +95,7 @@ export class AccessAdmin {
    * @returns undefined if the broker cannot check passwords, like those of earlier releases of this package
    */
   async hasPassword(username: string, password: string, where: BrokerChoice = {}): Promise<boolean | undefined> {
-    const [broker] = await this.#requests.chosen(where, 'shared')
-    const { address } = broker!
+    const { address } = await this.#requests.anyChosen(where)
     const fields = { username }
     const checked = this.#requests.call(address, RequestCode.CHECK_PASSWORD, { fields, body: { password } }, where)
     return orIfUnsupported<boolean | undefined>(
@@ -189,9 +188,9 @@ export class AccessAdmin {
     fields: RequestParts['fields'],
     where: BrokerChoice & AdminCallOptions
   ): Promise<ResponseBody[]> {
-    const [broker] = await this.#requests.chosen(where, 'shared')
+    const { address } = await this.#requests.anyChosen(where)
     try {
-      const { body } = await this.#requests.invoke(broker!.address, code, { fields: fields! }, where)
+      const { body } = await this.#requests.invoke(address, code, { fields: fields! }, where)
       const list = body.length === 0 ? [] : parseFastJson(body, 'the list')
       return (list as unknown[]).map(value => new ResponseBody('the list', value))
     } catch (error) {

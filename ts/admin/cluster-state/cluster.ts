@@ -81,9 +81,9 @@ export class ClusterAdmin {
    * own. Undefined on Apache's brokers and earlier releases.
    */
   async settings(options: ClusterChoice = {}): Promise<Readonly<Record<string, string | null>> | undefined> {
-    const [master] = await this.#requests.chosen(options, 'shared')
+    const { address } = await this.#requests.anyChosen(options)
     const request = { fields: { withSources: true } }
-    const { extFields } = await this.#requests.invoke(master!.address, RequestCode.GET_BROKER_CONFIG, request, options)
+    const { extFields } = await this.#requests.invoke(address, RequestCode.GET_BROKER_CONFIG, request, options)
     const { ofCluster } = extFields
     return ofCluster === undefined ? undefined : (JSON.parse(ofCluster) as Record<string, string | null>)
   }

@@ -226,6 +226,12 @@ export class AdminRequests {
     return this.#masters(await this.cluster(choice), reach, choice)
   }
 
+  /** One of the selected brokers, a healthy one if possible, for what they all know. @throws as {@link chosen} */
+  async anyChosen(choice: BrokerChoice): Promise<BrokerAt> {
+    const brokers = await this.chosen(choice, 'shared')
+    return this.instance.health.preferred(brokers)[0]!
+  }
+
   async #masters(brokers: readonly BrokerData[], reach: Reach, options: AdminCallOptions): Promise<BrokerAt[]> {
     const led = brokers.filter(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID)).map(requireMaster)
     if (reach === 'each' || led.length === 0 || led.length === brokers.length) return brokers.map(requireMaster)
@@ -309,9 +315,17 @@ export class AdminRequests {
     })
   }
 
-  /** One address of each broker of a topic, a slave's while the master is down: for requests about connected clients. */
+  /**
+   * One address of each broker of a topic, a slave's while the master is down: for requests about connected clients.
+   * Sick ones come last, because the first response is often enough.
+   */
   async brokersOf(topic: string, options: AdminCallOptions): Promise<BrokerAt[]> {
-    return (await this.route(topic, options)).brokerDatas.flatMap(anyOf)
+    return this.#healthyFirst((await this.route(topic, options)).brokerDatas)
+  }
+
+  #healthyFirst(brokers: readonly BrokerData[]): BrokerAt[] {
+    const all = brokers.flatMap(anyOf)
+    return [...new Set([...this.instance.health.preferred(all), ...all])]
   }
 
   /** The masters of a topic: for changes and offsets. @throws RouteError when the topic is unknown, or a master is down */
@@ -331,7 +345,7 @@ export class AdminRequests {
   /** As {@link brokersOf}, for the brokers that a group has used. */
   async brokersOfGroup(group: string, options: AdminCallOptions): Promise<BrokerAt[]> {
     return orIfUnsupported(
-      this.#usedBy(group, options).then(brokers => brokers.flatMap(anyOf)),
+      this.#usedBy(group, options).then(brokers => this.#healthyFirst(brokers)),
       // A proxy lists no brokers, and knows the members itself.
       async () => this.nameServers.map(address => ({ brokerName: address, address }))
     )

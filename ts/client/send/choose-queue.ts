@@ -1,7 +1,8 @@
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { FailedAttempts } from './failed-attempts.js'
+import type { Sender } from './sender.js'
 import type { SendContent, SendPlan } from './types.js'
 
 /**
@@ -21,15 +22,30 @@ export function fixedQueue(
   return orderingKey === undefined ? undefined : info.queueOfKey(orderingKey)
 }
 
-/** The next round-robin queue, for a first attempt (`lastBrokerName` undefined) or a retry. */
-export function nextQueue(
-  faults: MQFaultStrategy | undefined,
+/** The next round-robin queue for a first attempt, on a healthy master if there is one. */
+export function nextQueue(sender: Sender, info: TopicPublishInfo): MessageQueue {
+  const healthy = sender.instance.health.areAllHealthy ? undefined : nextHealthy(sender, info, () => true)
+  return healthy ?? sender.faults?.selectAmong(info) ?? info.selectOneMessageQueue()
+}
+
+/** Prefers a healthy master that the send has not tried, then any healthy one, and among equals not the last. */
+export function queueOfRetry(sender: Sender, info: TopicPublishInfo, attempts: FailedAttempts): MessageQueue {
+  const last = attempts.last.brokerName
+  return (
+    nextHealthy(sender, info, name => !attempts.hasTried(name)) ??
+    nextHealthy(sender, info, name => name !== last) ??
+    nextHealthy(sender, info, () => true) ??
+    info.selectOneMessageQueue(last)
+  )
+}
+
+function nextHealthy(
+  { instance, faults }: Sender,
   info: TopicPublishInfo,
-  lastBrokerName?: string,
-  resetIndex = false
-): MessageQueue {
-  if (faults === undefined) return info.selectOneMessageQueue(lastBrokerName)
-  return faults.selectOneMessageQueue(info, lastBrokerName, resetIndex)
+  passes: (brokerName: string) => boolean
+): MessageQueue | undefined {
+  const isCandidate = (name: string): boolean => passes(name) && !instance.isMasterSick(name)
+  return faults?.selectAmong(info, isCandidate) ?? info.selectAmong(undefined, isCandidate)
 }
 
 /** A priority decides the queue, but leaves the choice of the broker to `mq`. */

@@ -1,6 +1,6 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import { brokerOfIds, byPriority, fixedQueue, nextQueue } from './choose-queue.js'
+import { brokerOfIds, byPriority, fixedQueue, nextQueue, queueOfRetry } from './choose-queue.js'
 import type { FailedAttempts } from './failed-attempts.js'
 import type { SendMode } from './retries.js'
 import type { Sender } from './sender.js'
@@ -63,16 +63,25 @@ export class Destination {
     this.#info = info
     this.binding = home === undefined && plan.keepsFirstQueue !== true ? 'none' : 'broker'
     const preferred = plan.chooseFirst?.(info)
-    if (preferred !== undefined && (home === undefined || preferred.brokerName === home)) return preferred
-    return byPriority(info, home === undefined ? nextQueue(this.#sender.faults, info) : info.selectOn(home), priority)
+    if (preferred !== undefined && this.#mayBeginAt(preferred, home)) return preferred
+    return byPriority(info, home === undefined ? nextQueue(this.#sender, info) : info.selectOn(home), priority)
   }
 
   /** The queue of a retry. */
   next({ topic, priority }: SendContent, mode: SendMode, attempts: FailedAttempts): MessageQueue {
-    if (!this.mayMove || attempts.isWorthStaying) return this.mq!
-    const { table, faults } = this.#sender
+    const { instance, table, faults } = this.#sender
+    if (!this.mayMove || (attempts.isWorthStaying && !instance.isMasterSick(this.brokerName))) return this.mq!
     const info = table.get(topic) ?? this.#info
     if (info?.ok !== true) return this.mq!
-    return byPriority(info, nextQueue(faults, info, this.brokerName, mode !== 'callback'), priority)
+    // As in `DefaultMQProducerImpl.java#sendDefaultImpl`.
+    if (faults !== undefined && mode !== 'callback') info.resetIndex()
+    return byPriority(info, queueOfRetry(this.#sender, info, attempts), priority)
+  }
+
+  /** @param home the broker of its deduplication ids */
+  #mayBeginAt(mq: MessageQueue, home: string | undefined): boolean {
+    if (home !== undefined) return mq.brokerName === home
+    const { instance, table } = this.#sender
+    return !this.mayMove || !instance.isMasterSick(table.brokerNameOf(mq))
   }
 }

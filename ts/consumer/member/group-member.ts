@@ -376,7 +376,9 @@ export class GroupMember {
 
   /** One broker that is down must not stop the start. Its queues are searched by time when it is back. */
   async #pinAtStart(queues: readonly MessageQueue[]): Promise<void> {
-    const pinned = this.startOffset.pin(queues).catch((error: unknown) => {
+    const { instance } = this
+    const reachable = queues.filter(mq => !instance.isMasterSick(instance.routes.brokerNameOf(mq)))
+    const pinned = this.startOffset.pin(reachable).catch((error: unknown) => {
       if (this.#running) this.report(toError(error), 'storing where the group starts')
     })
     await endsWithin(this.config.mqClientApiTimeout, pinned)
@@ -470,12 +472,19 @@ export class GroupMember {
   }
 
   /** Validates the filter on one of the topic's brokers (`impl/factory/MQClientInstance.java#checkClientInBroker`). */
-  async #checkFilter(subscription: SubscriptionData): Promise<void> {
-    const { clientId, routes, brokerApi } = this.instance
-    const address = routes.anyBrokerAddress(subscription.topic)
+  async #checkFilter(subscription: SubscriptionData, isRetry = false): Promise<void> {
+    const { clientId, health, brokerApi } = this.instance
+    const address = this.instance.anyBrokerAddress(subscription.topic)
     if (subscription.expressionType === 'TAG' || address === undefined) return
     const client = { clientId, group: this.config.consumerGroup }
-    await brokerApi.checkSubscription(address, client, subscription, this.instance.waitOptions())
+    try {
+      await brokerApi.checkSubscription(address, client, subscription, this.instance.waitOptions())
+    } catch (error) {
+      // At a start, nothing was known yet of the brokers' health.
+      const other = this.instance.anyBrokerAddress(subscription.topic) ?? address
+      if (isRetry || !health.isSick(address) || health.isSick(other)) throw error
+      await this.#checkFilter(subscription, true)
+    }
   }
 
   /** Brokers need a consumer's heartbeat before it requests the group's member list. */

@@ -19,7 +19,7 @@ export interface ConsumerHealth {
   /** Whether the consumer is running, knows a broker, is accepted by all masters, and can read all its queues. */
   readonly healthy: boolean
   readonly state: ServiceState
-  /** The masters that the consumer knows. */
+  /** The masters that the consumer knows. One that is down stays for 35 seconds after it has left the routes. */
   readonly brokers: readonly BrokerHealth[]
   /** Subscribed topics that no known broker has. */
   readonly missingTopics: readonly string[]
@@ -101,7 +101,7 @@ type LimitAt = (brokerName: string) => ReturnType<typeof reachedLimit>
 export async function healthOf(member: GroupMember, signal?: AbortSignal): Promise<ConsumerHealth> {
   const { instance, config, subscriptions, assignment, retryTopic, rebalanceError } = member
   const topics = [...subscriptions.current.keys()].filter(topic => topic !== retryTopic)
-  const missing = topics.filter(topic => instance.routes.anyBrokerAddress(topic) === undefined)
+  const missing = topics.filter(topic => instance.routes.brokersOf(topic).length === 0)
   const existing = topics.filter(topic => !missing.includes(topic))
   const isReadable = existing.every(topic => subscribeQueues(topic, instance.routes.get(topic)!).length > 0)
   const isAssigned = member.popping !== undefined || existing.every(topic => assignment.knowsShareOf(topic))
@@ -111,8 +111,10 @@ export async function healthOf(member: GroupMember, signal?: AbortSignal): Promi
     if (!limits.has(brokerName)) limits.set(brokerName, reachedLimit(member, brokerName, signal))
     return limits.get(brokerName)!
   }
-  const [brokers, asRead] = await Promise.all([
-    Promise.all(instance.routes.addresses(true).map(address => healthOfBroker(member, address, signal))),
+  const masters = instance.routes.addresses(true)
+  const absent = instance.absentMasters.expectedFor(topics)
+  const [probed, asRead] = await Promise.all([
+    Promise.all([...new Set([...masters, ...absent])].map(address => healthOfBroker(member, address, signal))),
     Promise.all([
       ...assignment.readers.map(reader => healthOfReader(member, reader, signal)),
       ...assignment.pending.map(async pending => ({
@@ -123,6 +125,9 @@ export async function healthOf(member: GroupMember, signal?: AbortSignal): Promi
     ])
   ])
   if (signal?.aborted === true) throw new AbortedError('checking the health of the consumer', signal)
+  // A master that has left a route and still responds has only lost that topic.
+  const brokers = probed.filter(({ address, reached }) => !reached || masters.includes(address))
+  const lacksQueues = probed.some(({ address, reached }) => !reached && absent.includes(address))
   const queues = asRead.map(queue => withDisabledGroup(member, queue))
   const hasError = rebalanceError !== undefined || [...brokers, ...queues].some(({ error }) => error !== undefined)
   return {
@@ -133,7 +138,7 @@ export async function healthOf(member: GroupMember, signal?: AbortSignal): Promi
     missingTopics: missing.map(topic => withoutNamespace(config.namespace, topic)),
     ...(failing.length > 0 && { failingTopics: failing }),
     queues: queues.sort((a, b) => compareMessageQueues(a.messageQueue, b.messageQueue)),
-    lag: isReadable && isAssigned ? queues.reduce((sum, { lag = NaN }) => sum + lag, 0) : NaN,
+    lag: isReadable && isAssigned && !lacksQueues ? queues.reduce((sum, { lag = NaN }) => sum + lag, 0) : NaN,
     expiredMessages: member.expiredMessages,
     ...(member.arrivals.paused === true && { paused: true }),
     ...(member.arrivals.overdueCalls !== undefined && { overdueCalls: member.arrivals.overdueCalls })
@@ -147,6 +152,7 @@ async function healthOfBroker(
   signal: AbortSignal | undefined
 ): Promise<BrokerHealth> {
   try {
+    instance.health.requireHealthy(address)
     const { consumerGroup } = config
     const members = await instance.brokerApi.getConsumerIdList(address, consumerGroup, instance.waitOptions(signal))
     if (members.includes(instance.clientId)) return { address, reached: true, error: undefined }
@@ -197,7 +203,9 @@ async function healthOfPending(
   signal: AbortSignal | undefined
 ): Promise<QueueHealth> {
   const { mq } = pending
-  const [end, stored] = await Promise.all([endOf(member, mq, signal), storedOffset(member, mq, signal)])
+  const { instance } = member
+  const reading = instance.isMasterSick(instance.routes.brokerNameOf(mq)) ? -1 : storedOffset(member, mq, signal)
+  const [end, stored] = await Promise.all([endOf(member, mq, signal), reading])
   const error = pending.error ?? end.error
   return {
     ...progressOf(member, mq, end.offset === 0 ? 0 : stored, end.offset),
@@ -243,6 +251,7 @@ async function endOf(
   signal: AbortSignal | undefined
 ): Promise<{ offset?: number; error?: Error }> {
   try {
+    instance.health.requireHealthy(instance.routes.masterAddress(instance.routes.brokerNameOf(mq)) ?? '')
     return { offset: (await maxOffset(instance, mq, signal)).toNumber() }
   } catch (error) {
     return error instanceof BrokerError ? {} : { error: toError(error) }

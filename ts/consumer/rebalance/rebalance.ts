@@ -167,8 +167,8 @@ export class Rebalance {
   /** `impl/factory/MQClientInstance.java#findConsumerIdList`: any broker of the topic knows all members. */
   async #members(topic: string, known: MembersByBroker): Promise<readonly string[]> {
     const instance = this.#instance
-    if (instance.routes.anyBrokerAddress(topic) === undefined) await instance.updateTopicRoute(topic)
-    const address = instance.routes.anyBrokerAddress(topic)
+    if (instance.anyBrokerAddress(topic) === undefined) await instance.updateTopicRoute(topic)
+    const address = instance.anyBrokerAddress(topic)
     if (address === undefined) return []
     let members = known.get(address)
     if (members === undefined) known.set(address, (members = this.#membersAt(address)))

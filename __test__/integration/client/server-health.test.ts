@@ -1,0 +1,87 @@
+/** One of several plain masters hangs, takes no connection, or leaves the routes. */
+import assert from 'node:assert/strict'
+import { type TestContext, describe, it } from 'node:test'
+import { Compressor } from '../../../ts/message/compressor.js'
+import type { ProducerOptions } from '../../../ts/producer/options.js'
+import { Producer } from '../../../ts/producer/producer.js'
+import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
+import { FakeCluster, FakeServer, stored } from '../../support/fakes/fake-server.js'
+import { until } from '../../support/until.js'
+import { LONG, entry, requestTo, senderOf } from '../helpers/raw-sends.js'
+
+/** A server that holds its responses while it is paused. */
+async function pausable(t: TestContext) {
+  let held: (() => void)[] | undefined
+  const server = await FakeServer.start((request, socket) => {
+    const respond = (): void => void socket.write(stored(request))
+    if (held === undefined) respond()
+    else held.push(respond)
+  })
+  t.after(() => server[Symbol.asyncDispose]())
+  function resume(): void {
+    held?.forEach(respond => respond())
+    held = undefined
+  }
+  return { server, address: server.address, pause: () => (held = []), resume }
+}
+
+async function twoMasters(t: TestContext, options: Partial<ProducerOptions> = {}) {
+  const cluster = await FakeCluster.start('a')
+  const b = await pausable(t)
+  cluster.addresses.set('b', b.address)
+  const namesrvAddr = cluster.nameServerAddress
+  const producer = new Producer({ namesrvAddr, producerGroup: 'pg', onError: () => undefined, ...options })
+  await producer.start()
+  t.after(() => producer.shutdown().then(() => cluster[Symbol.asyncDispose]()))
+  const send = async () => (await producer.send({ topic: 'T', body: 'b' })).messageQueue.brokerName
+  await until('b is used', async () => (await send()) === 'b')
+  return { cluster, b, send }
+}
+
+describe('a sick master', { concurrency: true }, () => {
+  for (const sendLatencyFaultEnable of [false, true]) {
+    it(`is avoided before its sends time out, sendLatencyFaultEnable ${sendLatencyFaultEnable}`, async t => {
+      const tolerant = { sendLatencyFaultEnable, latencyMax: [60_000], notAvailableDuration: [1] }
+      const { cluster, b, send } = await twoMasters(t, { sendMsgTimeout: 60_000, ...tolerant })
+      b.pause()
+      const sends: Promise<string>[] = []
+      await until('a gets a whole round', async () => {
+        const before = cluster.sends.length
+        const round = [send(), send(), send(), send()]
+        sends.push(...round)
+        await Promise.race(round)
+        return cluster.sends.length - before >= round.length
+      })
+      b.resume()
+      await Promise.all(sends)
+      await until('b is used again', async () => (await send()) === 'b')
+      assert.equal(b.server.connections, 1)
+    })
+  }
+
+  it('is avoided while it refuses connections, also without retries', async t => {
+    const { b, send } = await twoMasters(t, { retryTimesWhenSendFailed: 0 })
+    await b.server[Symbol.asyncDispose]()
+    await until('a whole round succeeds', () => Promise.all([send(), send(), send(), send()]).catch(() => false))
+  })
+
+  it('keeps its connection through a short timeout only while a send has more time', async t => {
+    const { address, pause, resume } = await pausable(t)
+    const client = new RemotingClient()
+    t.after(() => client.close())
+    const events: string[] = []
+    client.setHealthHandler((_, fault) => events.push(fault === undefined ? 'healthy' : 'sick'))
+    client.setCloseHandler(() => events.push('closed'))
+    const timeOut = () => assert.rejects(client.invoke(address, requestTo('T'), { timeoutMs: 600, isPatient: true }))
+    await client.invoke(address, requestTo('T'), LONG)
+    pause()
+    senderOf(client, address, new Compressor(5)).send([entry('T', 0, Buffer.from('b'))])
+    await timeOut()
+    resume()
+    await client.invoke(address, requestTo('T'), LONG)
+    pause()
+    await timeOut()
+    await until('it is closed', () => events.includes('closed'))
+    assert.deepEqual(events, ['sick', 'healthy', 'sick', 'closed'])
+  })
+})

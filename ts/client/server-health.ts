@@ -1,0 +1,65 @@
+import { ConnectionError } from '../errors.js'
+import { RequestCode } from '../remoting/request-code.js'
+import { timers } from '../timers.js'
+import { patient } from './patient.js'
+import type { Remoting } from './remoting.js'
+
+const PROBE_INTERVAL_MS = 1_000
+/** Without a group it has no effect. Any response will do, also a refusal. */
+const PROBE = { code: RequestCode.UNREGISTER_CLIENT, extFields: { clientID: 'probe' } }
+
+interface Sickness {
+  readonly fault: string
+  probeAtMs: number
+}
+
+/**
+ * The servers that are sick: silent, or taking no connection. The addon decides that, because it sees bytes move on a
+ * slow link, and runs while the event loop is blocked. The first bytes from a server make it healthy again.
+ */
+export class ServerHealth {
+  readonly #remoting: Remoting
+  readonly #probeTimeoutMs: number
+  /** By address. */
+  readonly #sick = new Map<string, Sickness>()
+
+  constructor(remoting: Remoting, probeTimeoutMs: number) {
+    this.#remoting = remoting
+    this.#probeTimeoutMs = probeTimeoutMs
+  }
+
+  get areAllHealthy(): boolean {
+    return this.#sick.size === 0
+  }
+
+  /** @param fault undefined if the server responds again */
+  note(address: string, fault: string | undefined): void {
+    if (fault === undefined) this.#sick.delete(address)
+    else this.#sick.set(address, { fault, probeAtMs: timers.now() + PROBE_INTERVAL_MS })
+  }
+
+  /** A server that is avoided has nothing to respond to, so it is probed for as long as somebody asks about it. */
+  isSick(address: string): boolean {
+    const sickness = this.#sick.get(address)
+    if (sickness === undefined) return false
+    if (timers.now() >= sickness.probeAtMs) void this.#probe(address, sickness)
+    return true
+  }
+
+  /** @throws ConnectionError if the server is sick, for a caller that should not wait for it */
+  requireHealthy(address: string): void {
+    if (this.isSick(address)) throw new ConnectionError(this.#sick.get(address)!.fault, address, { outage: true })
+  }
+
+  /** The healthy ones, or all if none is. */
+  preferred<Server extends { readonly address: string }>(servers: readonly Server[]): readonly Server[] {
+    const healthy = servers.filter(({ address }) => !this.isSick(address))
+    return healthy.length > 0 ? healthy : servers
+  }
+
+  async #probe(address: string, sickness: Sickness): Promise<void> {
+    sickness.probeAtMs = Infinity
+    await this.#remoting.invoke(address, PROBE, patient(this.#probeTimeoutMs, undefined)).catch(() => undefined)
+    sickness.probeAtMs = timers.now() + PROBE_INTERVAL_MS
+  }
+}
