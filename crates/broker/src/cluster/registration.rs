@@ -34,7 +34,7 @@ const SEND_PATIENCE: Duration = Duration::from_millis(750);
 const ROUND_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a name server has to respond to the unregistration.
 const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often a broker in controller mode checks that each name server still knows it.
+/// How often a broker asks a name server that it has lost whether that still knows it.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// A name server that forgets this broker also closes its connection, unless its machine has lost power.
 const CONNECTED_PROBE_INTERVAL: Duration = Duration::from_secs(5);
@@ -111,11 +111,10 @@ impl Registrar {
     async fn serve(self: Arc<Self>, address: String, mut rounds: watch::Receiver<Round>) {
         let (feed, mut registered, mut finished, mut worked) =
             (Arc::new(self.meta.topics.change_feed()), None, 0, None);
-        let probes = self.meta.config().replication.controller_mode;
         loop {
             tokio::select! {
                 changed = rounds.changed() => if changed.is_err() { return },
-                () = self.forgotten_by(&address), if probes => {}
+                () = self.forgotten_by(&address) => {}
             }
             #[cfg(debug_assertions)]
             if let Some(delay) = rocketmq_env::lateness(100..300) {
