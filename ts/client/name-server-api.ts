@@ -13,11 +13,20 @@ import { asArgument } from '../format.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { parseFastJson } from '../route/fast-json.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { parseTopicRouteData } from '../route/topic-route-data.js'
+import { abortable } from './abortable.js'
+import { EmptyNameServers, countBrokers } from './empty-name-servers.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
+
+/** The requests that list what brokers have registered. */
+const LISTS: ReadonlySet<number> = new Set([
+  RequestCode.GET_BROKER_CLUSTER_INFO,
+  RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
+  RequestCode.GET_TOPICS_BY_CLUSTER,
+  RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS
+])
 
 /** A timeout and an abort signal. */
 export interface WaitOptions {
@@ -34,17 +43,19 @@ interface AddressedResponse {
 /**
  * Requests to name servers. One server is used until it is unreachable or turns out to be a broker, then the next in
  * the list. The timeout is divided among the remaining servers, so that one that hangs does not use it up and fail the
- * waiting send.
+ * waiting send. A server that knows no broker is believed only if no other knows one.
  */
 export class NameServerApi {
   /** The servers, and the one in use. */
   readonly nameServers: NameServers
   readonly #remoting: Remoting
+  readonly #empty: EmptyNameServers
   readonly #onResponse: (address: string) => void
 
   /** @param onResponse called with the address of the server that responded */
   constructor(remoting: Remoting, nameServers: NameServers, onResponse: (address: string) => void = () => undefined) {
     this.#remoting = remoting
+    this.#empty = new EmptyNameServers(remoting)
     this.nameServers = nameServers
     this.#onResponse = onResponse
   }
@@ -79,8 +90,7 @@ export class NameServerApi {
   async knowsNoBroker(options: WaitOptions): Promise<boolean> {
     try {
       const { response } = await this.#invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)
-      const info = parseFastJson(response.body, 'the cluster info') as { brokerAddrTable?: object } | null
-      return Object.keys(info?.brokerAddrTable ?? { unknown: true }).length === 0
+      return countBrokers(response) === 0
     } catch {
       return false
     }
@@ -117,8 +127,22 @@ export class NameServerApi {
     return (await this.#remoting.invoke(address, request, options)).code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED
   }
 
-  /** Tries each server in turn. If none responds, refreshes the list and tries any new ones. */
+  /** Repeats a request on another server if the one that has responded knows no broker. */
   async #invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<AddressedResponse> {
+    const deadlineMs = Date.now() + options.timeoutMs
+    const remainingMs = (): number => Math.max(deadlineMs - Date.now(), 1)
+    const first = await this.#invokeAny(code, extFields, options)
+    if (first.response.code !== ResponseCode.TOPIC_NOT_EXIST && !LISTS.has(code)) return first
+    // Up to three round trips follow: to this server, to the others, and the repeated request.
+    const search = this.#empty.findReplacement(first.address, this.nameServers.addresses, Math.ceil(remainingMs() / 3))
+    const replacement = await abortable('the request to a name server', search, options.signal)
+    if (replacement === undefined) return first
+    this.nameServers.prefer(replacement)
+    return this.#invokeAny(code, extFields, { ...options, timeoutMs: remainingMs() })
+  }
+
+  /** Tries each server in turn. If none responds, refreshes the list and tries any new ones. */
+  async #invokeAny(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<AddressedResponse> {
     const failures = new Map<string, Error>()
     const first = await this.#tryEach(code, extFields, options, failures)
     if (first !== undefined) return first

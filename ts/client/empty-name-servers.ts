@@ -1,0 +1,52 @@
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import type { RemotingCommand } from '../remoting/types.js'
+import { parseFastJson } from '../route/fast-json.js'
+import type { Remoting } from './remoting.js'
+
+/** How long a server that was not empty is believed, so that lookups of many unknown topics cost one more request. */
+const BELIEVED_MS = 1_000
+
+/** Finds the name servers that know no broker, as after a restart. They deny that any topic exists. */
+export class EmptyNameServers {
+  readonly #remoting: Remoting
+  readonly #probes = new Map<string, { readonly atMs: number; readonly count: Promise<number | undefined> }>()
+
+  constructor(remoting: Remoting) {
+    this.#remoting = remoting
+  }
+
+  /** If the server at `address` is empty, one of `all` that is not. Never rejects. */
+  async findReplacement(address: string, all: readonly string[], timeoutMs: number): Promise<string | undefined> {
+    const others = all.filter(other => other !== address)
+    if (others.length === 0 || (await this.#probe(address, timeoutMs)) !== 0) return undefined
+    // All at once, so that one that hangs does not hide the next.
+    const candidates = others.map(async other => {
+      if (!(await this.#probe(other, timeoutMs))) throw new Error(`${other} reports no broker`)
+      return other
+    })
+    return Promise.any(candidates).catch(() => undefined)
+  }
+
+  /** The number of brokers that a server knows; undefined if it gives no result. */
+  async #probe(address: string, timeoutMs: number): Promise<number | undefined> {
+    const nowMs = performance.now()
+    for (const [each, { atMs }] of this.#probes) if (nowMs - atMs >= BELIEVED_MS) this.#probes.delete(each)
+    const recent = this.#probes.get(address)
+    if (recent !== undefined) return recent.count
+    const count = this.#remoting
+      .invoke(address, { code: RequestCode.GET_BROKER_CLUSTER_INFO, extFields: {} }, { timeoutMs })
+      .then(countBrokers)
+      .catch(() => undefined)
+    this.#probes.set(address, { atMs: nowMs, count })
+    // A broker may register at any moment.
+    if ((await count) === 0) this.#probes.delete(address)
+    return count
+  }
+}
+
+/** The number of brokers in a response to GET_BROKER_CLUSTER_INFO; undefined if it has no table of them. */
+export function countBrokers({ code, body }: RemotingCommand): number | undefined {
+  if (code !== ResponseCode.SUCCESS) return undefined
+  const info = parseFastJson(body, 'the cluster info') as { brokerAddrTable?: object } | null
+  return info?.brokerAddrTable ? Object.keys(info.brokerAddrTable).length : undefined
+}
