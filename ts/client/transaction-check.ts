@@ -12,6 +12,8 @@ import type { RemotingCommand, RemotingResponse } from '../remoting/types.js'
 export interface TransactionCheck {
   /** The requesting broker, `host:port`. */
   readonly address: string
+  /** The same in all checks of one transaction by this broker. */
+  readonly key: string
   /** The half message. */
   readonly message: MessageExt
   /** Where the half message is now: each check moves it. */
@@ -53,5 +55,7 @@ function decodeCheck(address: string, { extFields, body }: RemotingCommand): Tra
     throw new ProtocolError(`${address} sent a transaction check without tranStateTableOffset or commitLogOffset`)
   }
   const message = viewRecord(body, { brokerName: bname ?? '', transactionCheck: true })
-  return { address, message, tranStateTableOffset, commitLogOffset, transactionId, bname }
+  // A retried send can store two half messages with one id. Our broker tells them apart by their first offsets.
+  const key = `${address} ${message.msgId} ${message.getProperty('TRAN_PREPARED_QUEUE_OFFSET') ?? ''}`
+  return { address, key, message, tranStateTableOffset, commitLogOffset, transactionId, bname }
 }

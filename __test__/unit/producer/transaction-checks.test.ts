@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { it } from 'node:test'
 import type { TransactionCheck } from '../../../ts/client/transaction-check.js'
+import type { PendingCheck } from '../../../ts/producer/transaction/checks.js'
 import { TransactionChecks } from '../../../ts/producer/transaction/checks.js'
 import { until } from '../../support/until.js'
 
@@ -16,7 +17,7 @@ for (const size of [1, 20]) {
     let [inTurn, most, done] = [0, 0, 0]
     const timer = setInterval(() => (inTurn = 0), 1)
     t.after(() => (clearInterval(timer), context.disable()))
-    async function perform({ address }: TransactionCheck): Promise<void> {
+    async function perform({ latest: { address } }: PendingCheck): Promise<void> {
       seen.push(context.getStore())
       context.enterWith(address)
       await Promise.resolve()
@@ -26,7 +27,7 @@ for (const size of [1, 20]) {
     }
     const limits = { checkThreadPoolMinSize: size, checkThreadPoolMaxSize: size, checkRequestHoldMax: COUNT }
     const checks = context.run('start', () => new TransactionChecks(limits, perform, assert.ifError))
-    for (let n = 0; n < COUNT; n++) checks.add({ address: `broker-${n}` } as TransactionCheck)
+    for (let n = 0; n < COUNT; n++) checks.add({ address: `broker-${n}`, key: String(n) } as TransactionCheck)
     await until('all are checked', () => done === COUNT)
     assert.deepEqual([...new Set(seen)], ['start'])
     assert.ok(most <= 3, `${most} checks in a row`)

@@ -314,6 +314,27 @@ describe('a check of a transaction by a broker', () => {
     await producer.shutdown()
   })
 
+  it('runs once when it is repeated while it waits or runs, and names the latest copy', async () => {
+    const running: (() => void)[] = []
+    const checkLocalTransaction = () => new Promise<void>(resolve => running.push(resolve)).then(commit)
+    const { remoting, producer, ends } = await setUp({ transactionListener: { checkLocalTransaction } })
+    for (const [n, id] of ['runs', 'waits', 'runs', 'waits'].entries()) {
+      const check = checkOf(id)
+      check.extFields.commitLogOffset = String(n)
+      await remoting.requestHandler('a:10911', check)
+      await settle()
+    }
+    while (running.length > 0) {
+      running.shift()!()
+      await settle()
+    }
+    assert.deepEqual(
+      ends().map(({ extFields }) => extFields['commitLogOffset']),
+      ['2', '3']
+    )
+    await producer.shutdown()
+  })
+
   it('finds nobody after the shutdown, which waits for the one that runs', async () => {
     const gate: { open?: () => void } = {}
     let calls = 0

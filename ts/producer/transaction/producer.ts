@@ -7,7 +7,6 @@ import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import type { Promised } from '../../client/promised.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import type { TransactionCheck } from '../../client/transaction-check.js'
 import type { Message } from '../../message/message.js'
 import { withProperties } from '../../message/message.js'
 import { commitLogOffsetOf } from '../../message/message-id.js'
@@ -22,6 +21,7 @@ import type { ProducerContext } from '../send/context.js'
 import { Producer } from '../producer.js'
 import type { OneMessage, Sendable } from '../send/content.js'
 import { toMessage } from '../send/content.js'
+import type { PendingCheck } from './checks.js'
 import { TransactionChecks } from './checks.js'
 import type { TransactionProducerConfig, TransactionProducerOptions } from './options.js'
 import { TRANSACTION_OPTIONS, TRANSACTION_PRODUCER_OPTIONS } from './options.js'
@@ -162,7 +162,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     const { instance, config } = context
     this.#context = context
     const { report } = instance
-    this.#checks = new TransactionChecks(this.#config, check => this.#check(context, check), report)
+    this.#checks = new TransactionChecks(this.#config, pending => this.#check(context, pending), report)
     instance.transactionChecks.set(config.producerGroup, check => this.#checks!.add(check))
   }
 
@@ -267,9 +267,9 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
    * half-message topic, so a broker with authorization ignores the outcome unless the client may send to that topic.
    * This sends the message's own topic, as it does without a check.
    */
-  async #check(context: ProducerContext, check: TransactionCheck): Promise<void> {
+  async #check(context: ProducerContext, pending: PendingCheck): Promise<void> {
     const { instance, config } = context
-    const { address, tranStateTableOffset, commitLogOffset, transactionId, bname } = check
+    const check = pending.latest
     const { namespace } = config
     const { storedTopic } = check.message
     const message =
@@ -278,6 +278,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       this.#listener.checkLocalTransaction(message)
     )
     if (error !== undefined) instance.report(error, `checkLocalTransaction of ${message.msgId}`)
+    // Apache's broker ends only the copy that the response names. It would check a newer one again, and deliver twice.
+    const { address, tranStateTableOffset, commitLogOffset, transactionId, bname } = pending.latest
     const header: EndTransactionHeader = {
       topic: storedTopic,
       producerGroup: config.producerGroup,
