@@ -26,7 +26,7 @@ pub enum BrokerEvent {
         /// Which name server.
         namesrv_addr: String,
     },
-    /// Registration with a name server failed. Retried every 30 s.
+    /// Registration with a name server failed. It is retried.
     RegistrationFailed {
         /// Which name server.
         namesrv_addr: String,
@@ -106,6 +106,13 @@ pub enum BrokerEvent {
         count: u64,
         /// Why.
         cause: String,
+    },
+    /// Connected producers have answered no transaction check for minutes. Their transactions stay open.
+    ChecksUnanswered {
+        /// Which producer group.
+        group: String,
+        /// The topic of the transactions.
+        topic: String,
     },
     /// Retention or a purge dropped messages before a group consumed them.
     MessagesExpired {
@@ -251,6 +258,11 @@ impl fmt::Display for BrokerEvent {
             Self::MessagesDropped { topic, count, cause } => {
                 write!(f, "dropped {count} waiting message(s) for topic {topic}: {cause}")
             }
+            Self::ChecksUnanswered { group, topic } => write!(
+                f,
+                "the producers of group {group} have answered no transaction check of topic {topic} for 5 minutes, so \
+                 those messages keep waiting: check whether their transaction listener hangs"
+            ),
             Self::MessagesExpired { topic, group, count } => write!(
                 f,
                 "{count} message(s) of topic {topic} expired before group {group} consumed them: unless they were purged, \
@@ -331,6 +343,7 @@ impl BrokerEvent {
             Self::MessagesExpired { topic, group, count } | Self::LiteTopicsExpired { topic, group, count } => {
                 warn!(event = "messages_expired", topic, group, count, "{self}")
             }
+            Self::ChecksUnanswered { group, topic } => warn!(event = "checks_unanswered", topic, group, "{self}"),
             Self::DamageFound { .. } => warn!(event = "damage_found", "{self}"),
             Self::DamageNotRepaired { .. } => error!(event = "damage_not_repaired", "{self}"),
             Self::MessagesDamaged { topic, group, .. } => error!(event = "messages_damaged", topic, group, "{self}"),

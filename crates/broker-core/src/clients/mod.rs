@@ -1,6 +1,7 @@
 //! Connected clients, as their heartbeats describe them.
 
 pub mod channel;
+pub(crate) mod checks;
 pub(crate) mod consumers;
 mod filters;
 pub(crate) mod producers;
@@ -10,6 +11,7 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 
+use checks::PendingChecks;
 use consumers::ConsumerManager;
 use producers::ProducerManager;
 
@@ -20,6 +22,8 @@ pub(crate) struct Clients {
     pub(crate) consumers: ConsumerManager,
     /// Producers by group.
     pub(crate) producers: ProducerManager,
+    /// The transaction checks for the producers.
+    pub(crate) checks: Mutex<PendingChecks>,
     /// Group to fingerprint of its last heartbeat.
     pub(crate) fingerprints: Mutex<HashMap<String, i32>>,
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use rocketmq_auth::{Actions, Resource};
@@ -39,7 +38,6 @@ impl Producers {
 #[derive(Debug, Default)]
 pub struct ProducerManager {
     producers: Mutex<Producers>,
-    turn: AtomicUsize,
 }
 
 impl ProducerManager {
@@ -102,17 +100,16 @@ impl ProducerManager {
         self.producers.lock().clients.get(client_id).cloned()
     }
 
-    /// Picks a producer of the group for a transaction check: round robin, preferring uncongested ones
-    /// (`#getAvailableChannel`). Anyone can name a producer group, and a check carries the message, so the producer
-    /// must have Pub on `topic`.
-    pub fn available(&self, group: &str, topic: &str) -> Option<Arc<dyn ClientChannel>> {
+    /// The producers of a group that may get a transaction check, by connection id. Anyone can name a producer group,
+    /// and a check carries the message, so they must have Pub on `topic`.
+    pub fn available(&self, group: &str, topic: &str) -> Vec<Arc<dyn ClientChannel>> {
         let producers = self.producers.lock();
-        let channels = producers.groups.get(group)?;
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % channels.len().max(1);
-        let open = channels.values().map(|client| &client.connection).filter(|connection| connection.is_open());
-        let open = open.filter(|connection| connection.authorize(Resource::topic(topic), Actions::PUB).is_ok());
-        let in_turn = open.clone().skip(turn).chain(open.take(turn));
-        in_turn.min_by_key(|connection| connection.outbound_bytes()).map(Arc::clone)
+        let clients = producers.groups.get(group).into_iter().flat_map(HashMap::values);
+        let open = clients.map(|client| &client.connection).filter(|connection| connection.is_open());
+        let allowed = open.filter(|connection| connection.authorize(Resource::topic(topic), Actions::PUB).is_ok());
+        let mut available: Vec<_> = allowed.cloned().collect();
+        available.sort_by_key(|connection| connection.id());
+        available
     }
 
     /// The producers of all groups.

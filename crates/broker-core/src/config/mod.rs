@@ -184,7 +184,8 @@ pub struct BrokerConfig {
     pub transaction_time_out: i64,
     /// `transactionCheckInterval`: the interval of transaction checks, in milliseconds. Default: `30000`.
     pub transaction_check_interval: u64,
-    /// `transactionCheckMax`: the number of checks after which an open transaction is dropped. Default: `15`.
+    /// `transactionCheckMax`: the number of checks answered with "unknown" after which a transaction is dropped.
+    /// Default: `15`.
     pub transaction_check_max: i32,
     /// `validateSystemTopicWhenUpdateTopic`: rejects changing or deleting system topics. Default: `true`.
     pub validate_system_topic_when_update_topic: bool,

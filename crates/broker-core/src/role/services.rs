@@ -54,8 +54,8 @@ pub(super) const OF_WRITER: &[Service] = &[
         core.scheduler.set_service(Some(wake));
         by_clock(core, schedules::firing::service(core))
     }),
-    ("transactions", |core, _| {
-        let mut check = TransactionCheck::new(core.writer.clone(), core.clients.clone());
+    ("transactions", |core, wake| {
+        let mut check = TransactionCheck::new(core.writer.clone(), core.clients.clone(), wake);
         by_clock(core, move |is_last| check.round(is_last))
     }),
     ("deletions", |core, _| on(core, |core, _| Ok(delete::resume(core))).filter(|_| core.writer.has_controller())),

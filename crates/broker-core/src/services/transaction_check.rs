@@ -1,7 +1,9 @@
 //! Asks producers for the outcome of transactions that have not ended
 //! (`broker/transaction/queue/TransactionalMessageServiceImpl.java#check`).
 //!
-//! A half message that is checked is copied to the end of its queue, so that the checker's offset can pass it.
+//! A half message that is checked is copied to the end of its queue, so that the checker's offset can pass it. The
+//! copy has the number of its check, which rises only after an answer. A round queues the checks that are due in
+//! [`PendingChecks`], and they are sent as fast as the producers answer.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -12,15 +14,18 @@ use rocketmq_codec::header::CheckTransactionStateRequestHeader;
 use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, RecordFields, decode_record, encode_record, patch_record, properties};
-use rocketmq_store::{GetStatus, PutOutcome, QueueEntry, StoreError};
+use rocketmq_env::Unparker;
+use rocketmq_store::{GetStatus, QueueEntry, StoreError};
 
 use super::runner::Attempt;
 use super::transaction_age::prepared_ms;
 use crate::clients::Clients;
 use crate::clients::channel::{ClientChannel, Notification};
+use crate::clients::checks::{CheckState, PendingChecks, Recipients, WINDOW};
 use crate::config::BrokerConfig;
 use crate::derived::{DerivedState, Occasion};
 use crate::error::BrokerError;
+use crate::event::BrokerEvent;
 use crate::message::batch::InnerMessage;
 use crate::message::destination::destination;
 use crate::message::half_message::{checks, ended_by, immunity_ms, origin};
@@ -30,9 +35,9 @@ use crate::names::{TRANS_CHECK_GROUP as GROUP, TRANS_HALF_TOPIC as HALVES, TRANS
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, read_record};
 use crate::pipeline::writer::Writer;
 
-/// Half messages with no producer to check stay in place until each round has to scan this many entries after them.
+/// Half messages that wait for a producer stay in place until each round has to scan this many entries after them.
 const MAX_RESCAN: i64 = 65_536;
-/// A transaction is abandoned if its producer group stays disconnected for this long.
+/// A transaction is abandoned if its producer group stays disconnected or silent for this long.
 const MAX_WAIT_FOR_PRODUCER: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 /// The service.
@@ -47,9 +52,12 @@ pub(crate) struct TransactionCheck {
 enum Verdict {
     /// Neither it nor any later message is due for a check.
     TooYoung,
-    /// No producer is available, so no check is counted.
+    /// It waits for a producer, for an answer, or for the end of its immunity.
     Postpone,
-    Ask(Arc<dyn ClientChannel>),
+    /// Its last check got no answer, and is queued again with the same number.
+    Repeat,
+    /// Its next check is due.
+    Ask,
     GiveUp(&'static str),
 }
 
@@ -64,22 +72,52 @@ struct Ops {
 
 impl TransactionCheck {
     /// Begins with a pause: no producer is connected yet.
-    pub(crate) fn new(writer: Arc<Writer>, clients: Arc<Clients>) -> Self {
+    pub(crate) fn new(writer: Arc<Writer>, clients: Arc<Clients>, wake: Unparker) -> Self {
+        *clients.checks.lock() = PendingChecks::new(wake);
         let started = writer.clock.uptime();
         Self { writer, clients, started, last_round: started }
     }
 
-    /// Checks the half messages when it is time, and returns the pause until the next time.
+    /// Scans the half messages when it is time, sends queued checks, and returns the pause until the next call.
     pub(crate) fn round(&mut self, is_last: bool) -> Attempt<Duration> {
+        if is_last {
+            *self.clients.checks.lock() = PendingChecks::default();
+            return Ok(Duration::MAX);
+        }
         let now = self.writer.clock.uptime();
         let interval = Duration::from_millis(self.writer.meta.config().transaction_check_interval.max(1));
-        if !is_last && now >= self.last_round + interval {
+        if now >= self.last_round + interval {
+            let silent = self.clients.checks.lock().expire(now, interval);
+            for Recipients { group, topic } in silent {
+                self.writer.meta.config().events.emit(BrokerEvent::ChecksUnanswered { group, topic });
+            }
             for queue in self.writer.store.queues_of(HALVES) {
                 self.check(queue.queue_id())?;
             }
             self.last_round = now;
         }
-        Ok((self.last_round + interval).saturating_sub(now))
+        let all = self.clients.checks.lock().release_answered();
+        let mut has_more = false;
+        for recipients in &all {
+            has_more |= self.send_queued(recipients, now)?;
+        }
+        Ok(if has_more { Duration::ZERO } else { (self.last_round + interval).saturating_sub(now) })
+    }
+
+    /// Sends at most one window, so that producers that answer at once hold up no others. Returns whether more could be
+    /// sent.
+    fn send_queued(&self, recipients: &Recipients, now: Duration) -> Result<bool, Refusal> {
+        let mut buffer = Vec::new();
+        let mut producers = self.clients.producers.available(&recipients.group, &recipients.topic);
+        for _ in 0..WINDOW {
+            producers.retain(|producer| !producer.is_congested());
+            let next = self.clients.checks.lock().take_next(recipients, &producers, now);
+            let Some((producer, position)) = next else { return Ok(false) };
+            if let Some(half) = read_record(&self.writer.store, position, &mut buffer)? {
+                ask_for_end(&self.writer.meta.config(), &*producer, &half);
+            }
+        }
+        Ok(true)
     }
 
     fn check(&self, queue_id: i32) -> Attempt {
@@ -87,6 +125,7 @@ impl TransactionCheck {
         let began_ms = clock.now_ms();
         let Some((mut next, end)) = unchecked(&self.writer, HALVES, queue_id)? else { return Ok(()) };
         let ops = Ops::read(&self.writer, queue_id)?;
+        self.clients.checks.lock().remove_ended(|(queue, offset)| queue == queue_id && ops.ended.contains(&offset));
         let (mut postponed, mut seen, mut buffer) = (Vec::new(), HashSet::new(), Vec::new());
         'scan: while next < end {
             let entries = store.entries(HALVES, queue_id, next, CHUNK)?;
@@ -104,12 +143,16 @@ impl TransactionCheck {
                     continue;
                 }
                 let is_in_the_way = entry.physical_offset < store.wanted_log_start() || end - next > MAX_RESCAN;
-                let verdict = match half.as_ref().map(|half| self.judge(half, began_ms)).transpose()? {
+                let verdict = half.as_ref().map(|half| self.judge(half, began_ms)).transpose()?;
+                if let (Some(half), Some(Verdict::Repeat)) = (&half, &verdict) {
+                    self.clients.checks.lock().queue(recipients_of(half), half, entry.physical_offset);
+                }
+                let verdict = match verdict {
                     Some(Verdict::TooYoung) => {
                         next = entry.queue_offset;
                         break 'scan;
                     }
-                    Some(Verdict::Postpone) if !is_in_the_way => {
+                    Some(Verdict::Postpone | Verdict::Repeat) if !is_in_the_way => {
                         postponed.push(entry);
                         continue;
                     }
@@ -135,7 +178,9 @@ impl TransactionCheck {
 
     fn judge(&self, half: &MessageRecord<'_>, now_ms: i64) -> Result<Verdict, Refusal> {
         let config = self.writer.meta.config();
-        if checks(half) >= config.transaction_check_max.max(1) {
+        let state = self.clients.checks.lock().state(half);
+        let is_answered = state == Some(CheckState::Answered);
+        if is_answered && checks(half) >= config.transaction_check_max.max(1) {
             return Ok(Verdict::GiveUp("no producer knew the outcome within transactionCheckMax checks"));
         }
         let age_ms = now_ms - prepared_ms(&self.writer, half)?;
@@ -145,22 +190,29 @@ impl TransactionCheck {
         {
             return Ok(Verdict::TooYoung);
         }
-        let group = properties::get(&half.properties, name::PRODUCER_GROUP).unwrap_or_default();
+        if immunity_ms.is_some_and(|immunity_ms| age_ms <= immunity_ms) {
+            return Ok(Verdict::Postpone);
+        }
         // Downtime does not count: no producer could connect then.
         let waited = Duration::from_millis(age_ms.unsigned_abs()).min(self.writer.clock.uptime() - self.started);
-        let (topic, _) = destination(&half.properties).unwrap_or_default();
-        Ok(match self.clients.producers.available(group, topic) {
-            _ if immunity_ms.is_some_and(|immunity_ms| age_ms <= immunity_ms) => Verdict::Postpone,
-            Some(producer) if !producer.is_congested() => Verdict::Ask(producer),
-            None if waited > MAX_WAIT_FOR_PRODUCER => Verdict::GiveUp("no producer of the group connected for 30 days"),
-            _ => Verdict::Postpone,
+        let is_overdue = waited > MAX_WAIT_FOR_PRODUCER;
+        let Recipients { group, topic } = recipients_of(half);
+        if self.clients.producers.available(&group, &topic).is_empty() {
+            let cause = "no producer of the group connected for 30 days";
+            return Ok(if is_overdue { Verdict::GiveUp(cause) } else { Verdict::Postpone });
+        }
+        Ok(match state {
+            Some(CheckState::Queued | CheckState::InFlight) => Verdict::Postpone,
+            Some(CheckState::TimedOut) if is_overdue => Verdict::GiveUp("its check is still unanswered after 30 days"),
+            _ if is_answered || checks(half) == 0 => Verdict::Ask,
+            _ => Verdict::Repeat,
         })
     }
 
     /// Copies a half message or abandons it, and moves the offset past it.
     fn apply(&self, queue_id: i32, entry: &QueueEntry, mut verdict: Verdict) -> Result<(), Refusal> {
         let Writer { clock, meta, stats, .. } = &*self.writer;
-        let (mut delivery, mut buffer, mut copy) = (Delivery::new(&self.writer), Vec::new(), None);
+        let (mut delivery, mut buffer, mut is_copied) = (Delivery::new(&self.writer), Vec::new(), false);
         let half = delivery.read(HALVES, entry.physical_offset, &mut buffer)?;
         if let Some(half) = &half
             && let Some((topic, _)) = delivery.destination(half)
@@ -168,11 +220,11 @@ impl TransactionCheck {
             if !matches!(verdict, Verdict::GiveUp(_)) {
                 let mut text = half.properties.to_string();
                 properties::set(&mut text, name::TRANSACTION_PREPARED_QUEUE_OFFSET, &origin(half).to_string());
-                if matches!(verdict, Verdict::Ask(_)) {
+                if matches!(verdict, Verdict::Ask) {
                     properties::set(&mut text, name::TRANSACTION_CHECK_TIMES, &(checks(half) + 1).to_string());
                 }
-                match delivery.add(InnerMessage::of(half, HALVES, queue_id, text.clone())) {
-                    Ok(()) => copy = Some(text),
+                match delivery.add(InnerMessage::of(half, HALVES, queue_id, text)) {
+                    Ok(()) => is_copied = true,
                     Err(NotAdded::Permanent(_)) => {
                         verdict = Verdict::GiveUp("its properties leave no room for a check")
                     }
@@ -191,12 +243,17 @@ impl TransactionCheck {
         delivery.commit()?;
         meta.offsets.commit(GROUP, HALVES, queue_id, entry.queue_offset + 1);
         let Some(half) = half else { return Ok(()) };
-        match (copy.zip(delivery.batch.records.outcome(0)), verdict, destination(&half.properties)) {
-            (Some((text, stored)), Verdict::Ask(producer), _) => {
-                ask_for_end(&meta.config(), &*producer, &half, &text, stored)
+        match (delivery.batch.records.outcome(0).filter(|_| is_copied), verdict) {
+            (Some(copy), Verdict::Ask) => {
+                self.clients.checks.lock().queue(recipients_of(&half), &half, copy.physical_offset)
             }
-            (None, _, Some((topic, _))) => stats.half_messages.lock().add(topic, -1, clock.now_ms()),
-            _ => {}
+            (Some(copy), _) => self.clients.checks.lock().moved(&half, copy.physical_offset),
+            (None, _) => {
+                self.clients.checks.lock().remove(&half);
+                if let Some((topic, _)) = destination(&half.properties) {
+                    stats.half_messages.lock().add(topic, -1, clock.now_ms());
+                }
+            }
         }
         Ok(())
     }
@@ -257,15 +314,16 @@ fn unchecked(writer: &Writer, topic: &str, queue_id: i32) -> Result<Option<(i64,
     Ok(Some((writer.meta.offsets.query(GROUP, topic, queue_id).unwrap_or(min).max(min).min(max), max)))
 }
 
-/// Sends a transaction check for a half message whose copy was `stored` (code 39,
-/// `AbstractTransactionalMessageCheckListener.java`). The producer replies with its own request, code 37.
-fn ask_for_end(
-    config: &BrokerConfig,
-    producer: &dyn ClientChannel,
-    half: &MessageRecord<'_>,
-    text: &str,
-    stored: PutOutcome,
-) {
+fn recipients_of(half: &MessageRecord<'_>) -> Recipients {
+    let group = properties::get(&half.properties, name::PRODUCER_GROUP).unwrap_or_default();
+    let (topic, _) = destination(&half.properties).unwrap_or_default();
+    Recipients { group: group.to_owned(), topic: topic.to_owned() }
+}
+
+/// Sends a transaction check (code 39, `AbstractTransactionalMessageCheckListener.java`). The producer replies with its
+/// own request, code 37.
+fn ask_for_end(config: &BrokerConfig, producer: &dyn ClientChannel, half: &MessageRecord<'_>) {
+    let text: &str = &half.properties;
     let Some((topic, queue_id)) = destination(text) else { return };
     let fields = RecordFields {
         topic,
@@ -285,14 +343,14 @@ fn ask_for_end(
     if encode_record(&mut record, &fields).is_err() {
         return;
     }
-    patch_record(&mut record, stored.queue_offset, stored.physical_offset, half.store_timestamp);
+    patch_record(&mut record, half.queue_offset, half.physical_offset, half.store_timestamp);
     let id = properties::get(text, properties::name::UNIQ_KEY);
-    let offset_id = offset_id(&half.store_host, stored.physical_offset);
+    let offset_id = offset_id(&half.store_host, half.physical_offset);
 
     let header = CheckTransactionStateRequestHeader {
         topic: Some(names::TRANS_HALF_TOPIC.into()),
-        tran_state_table_offset: stored.queue_offset,
-        commit_log_offset: stored.physical_offset,
+        tran_state_table_offset: half.queue_offset,
+        commit_log_offset: half.physical_offset,
         msg_id: id.map(Into::into),
         transaction_id: id.map(Into::into),
         offset_msg_id: Some(offset_id.as_str().into()),

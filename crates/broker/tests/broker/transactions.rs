@@ -1,11 +1,11 @@
 //! Messages of transactions: they wait out of sight until their producer has told, or was asked, how the transaction ended.
 
-use std::sync::{Arc, Barrier};
+use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
 use std::time::Duration;
 
 use crate::support::{Peer, Received, TestBroker, send_fields, until};
-use rocketmq_broker::BrokerConfig;
+use rocketmq_broker::{BrokerConfig, EventSink};
 use rocketmq_codec::message::message_id::{decode_offset_id, offset_id};
 use rocketmq_codec::message::{properties, sys_flag};
 use rocketmq_codec::{request_code, response_code};
@@ -76,6 +76,17 @@ impl Half {
             ("commitOrRollback", &*how),
         ];
         peer.call(request_code::END_TRANSACTION, &fields, &[])
+    }
+
+    fn answer_unknown(&self, peer: &mut Peer) {
+        let fields = [
+            ("producerGroup", "PG"),
+            ("tranStateTableOffset", &*self.queue_offset),
+            ("commitLogOffset", &*self.physical_offset),
+            ("commitOrRollback", "0"),
+            ("fromTransactionCheck", "true"),
+        ];
+        assert_eq!(peer.call(request_code::END_TRANSACTION, &fields, &[]).code, response_code::SUCCESS);
     }
 
     fn commit(&self, peer: &mut Peer) {
@@ -154,6 +165,8 @@ fn a_producer_is_asked_until_it_knows() {
         assert_eq!((property("KEYS"), property("TRANSACTION_CHECK_TIMES")), (Some("k"), Some(times)));
         if times == "3" {
             asked.commit(&mut peer);
+        } else {
+            asked.answer_unknown(&mut peer);
         }
     }
     assert_eq!(bodies(&mut peer, "T", 1), ["x"]);
@@ -313,33 +326,55 @@ fn a_delay_begins_when_the_transaction_commits() {
 }
 
 #[test]
-fn a_message_is_given_up_after_so_many_questions() {
+fn a_message_is_given_up_after_so_many_answers() {
     let (clock, server) = start(|config| config.transaction_check_max = 2);
     let mut peer = server.connect();
     Half::send(&mut peer, &clock, "x", "");
-    next_question(&mut peer, &clock);
-    next_question(&mut peer, &clock);
+    Half::asked_for(&next_question(&mut peer, &clock)).answer_unknown(&mut peer);
+    Half::asked_for(&next_question(&mut peer, &clock)).answer_unknown(&mut peer);
     clock.advance(CHECK_INTERVAL);
     until("it is where operators find it", || bodies(&mut peer, GIVEN_UP, 0) == ["x"]);
     assert_eq!(bodies(&mut peer, "T", 1), [""; 0]);
 }
 
 #[test]
-fn each_look_at_a_message_asks_once_however_far_the_clock_moves_at_once() {
-    let (clock, server) = start(|config| config.channel_expired_timeout = i64::MAX);
-    let mut peer = server.connect();
-    peer.heartbeat("c1", "CG", "T");
-    Half::send(&mut peer, &clock, "x", "");
-    let mut checks: Vec<usize> = Vec::new();
-    until("it was checked twelve times", || {
-        clock.advance(3 * CHECK_INTERVAL);
-        let pulled = peer.pull("RMQ_SYS_TRANS_HALF_TOPIC", 0, 0, "*");
-        let count =
-            |properties: &str| properties::get(properties, "TRANSACTION_CHECK_TIMES").map_or(0, |n| n.parse().unwrap());
-        checks = pulled.records().iter().map(|record| count(&record.properties)).collect();
-        checks.len() >= 12
+fn a_check_without_an_answer_is_neither_counted_nor_stored_again_and_is_reported_once() {
+    let (sender, events) = mpsc::channel();
+    let (clock, server) = start(|config| {
+        config.transaction_check_max = 1;
+        config.events = EventSink::new(move |event| _ = sender.send(event.to_string()));
     });
-    assert_eq!(checks, (0..checks.len()).collect::<Vec<_>>());
+    let mut peer = server.connect();
+    Half::send(&mut peer, &clock, "x", "");
+    for _ in 0..15 {
+        let check = next_question(&mut peer, &clock);
+        assert_eq!(properties::get(&check.records()[0].properties, "TRANSACTION_CHECK_TIMES"), Some("1"));
+        assert_eq!(check.number("tranStateTableOffset"), 1);
+    }
+    assert_eq!(events.try_iter().filter(|event| event.contains("answered no transaction check")).count(), 1);
+}
+
+#[test]
+fn a_producer_with_a_full_window_gets_a_check_for_each_answer_and_holds_up_no_other_group() {
+    const WINDOW: usize = 64;
+    let (clock, server) = start(|_| {});
+    let [mut busy, mut other] = [(); 2].map(|()| server.connect());
+    for n in 0..2 * WINDOW {
+        Half::send(&mut busy, &clock, &n.to_string(), "");
+    }
+    other.send("T", 1, b"other", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}Second\u{2}");
+    busy.call(request_code::HEART_BEAT, &[], br#"{"clientID":"a","producerDataSet":[{"groupName":"PG"}]}"#);
+    other.call(request_code::HEART_BEAT, &[], br#"{"clientID":"b","producerDataSet":[{"groupName":"Second"}]}"#);
+    clock.advance(CHECK_INTERVAL);
+    assert_eq!(other.receive().records()[0].body, b"other");
+    let checks: Vec<_> = (0..WINDOW).map(|_| busy.receive()).collect();
+    for (n, check) in checks.iter().enumerate() {
+        let request = busy.frame(request_code::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "1")], &[]);
+        busy.write(&request);
+        assert_eq!(busy.receive().code, response_code::SUCCESS, "no further check precedes the response");
+        Half::asked_for(check).commit(&mut other);
+        assert_eq!(busy.receive().field("transactionId"), format!("id of {}", WINDOW + n));
+    }
 }
 
 #[test]
@@ -347,7 +382,7 @@ fn a_message_that_was_given_up_is_asked_for_again_when_an_administrator_wants_th
     let (clock, server) = start(|config| config.transaction_check_max = 1);
     let mut peer = server.connect();
     Half::send(&mut peer, &clock, "x", "");
-    next_question(&mut peer, &clock);
+    Half::asked_for(&next_question(&mut peer, &clock)).answer_unknown(&mut peer);
     clock.advance(CHECK_INTERVAL);
     until("it is given up", || bodies(&mut peer, GIVEN_UP, 0) == ["x"]);
     let given_up = peer.pull(GIVEN_UP, 0, 0, "*");
@@ -369,7 +404,9 @@ fn nobody_is_asked_in_the_time_that_a_message_brings() {
     for round in 0..3 {
         let other = format!("other {round}");
         Half::send(&mut peer, &clock, &other, "");
-        assert_eq!(next_question(&mut peer, &clock).field("transactionId"), format!("id of {other}"));
+        let question = next_question(&mut peer, &clock);
+        assert_eq!(question.field("transactionId"), format!("id of {other}"));
+        Half::asked_for(&question).answer_unknown(&mut peer);
     }
     in_time.commit(&mut peer);
     // At 120 s those without a time of their own are given up.

@@ -65,17 +65,25 @@ pub fn find_half(core: &Core, physical_offset: i64, topic: &str, message_id: &st
 /// Delivers a half message, or discards it. The op message that ends it is stored in the same append, after the
 /// delivered message.
 pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
-    let (is_commit, flag) = match end.resolution {
-        Resolution::Commit => (true, sys_flag::TRANSACTION_COMMIT),
-        Resolution::Rollback => (false, sys_flag::TRANSACTION_ROLLBACK),
-        Resolution::Unknown => return Ok(Ticket::default()),
-    };
+    if end.resolution == Resolution::Unknown && !end.is_from_check {
+        return Ok(Ticket::default());
+    }
     let mut buffer = Vec::new();
     let half = read_record(&core.store, end.physical_offset, &mut buffer)?;
     let half = half.filter(|record| record.topic == names::TRANS_HALF_TOPIC);
     let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
     let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
     check_end(core, end, half)?;
+    let (is_commit, flag) = match end.resolution {
+        Resolution::Commit => (true, sys_flag::TRANSACTION_COMMIT),
+        Resolution::Rollback => (false, sys_flag::TRANSACTION_ROLLBACK),
+        Resolution::Unknown => {
+            core.clients.checks.lock().answered(half);
+            return Ok(Ticket::default());
+        }
+    };
+    // If the end cannot be stored, the next round queues another check.
+    core.clients.checks.lock().remove(half);
     let transaction = match core.writer.inherited_ends.outcome(&core.store, half)? {
         Some(known) => Transaction::Ended(known),
         None => core.writer.latest_ends.claim(half, flag)?,
