@@ -1,3 +1,4 @@
 import { SEEDS, describeSeeds } from './fixed-seeds.js'
+import { MODES } from './world.js'
 
-for (const mode of ['single', 'replicated', 'groups'] as const) describeSeeds(mode, SEEDS[mode].first, 2)
+for (const mode of MODES) describeSeeds(mode, SEEDS[mode].first, 2)

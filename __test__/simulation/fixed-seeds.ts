@@ -12,7 +12,9 @@ export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly nu
   // A run with replicas takes longer, so these are chosen to cover every step.
   replicated: { first: [1322], others: [101, 247, 290, 677] },
   // These also cover two and three groups, and each change of a topic while a group is away.
-  groups: { first: [90], others: [432] }
+  groups: { first: [90], others: [432] },
+  // The first is short. Together they make the topic grow and shrink.
+  masters: { first: [16], others: [2, 140, 351] }
 }
 
 export function describeSeeds(mode: Mode, seeds: readonly number[], concurrency: number): void {

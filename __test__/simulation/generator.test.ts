@@ -5,6 +5,7 @@ import { SEEDS } from './fixed-seeds.js'
 import { Scenarios } from './generator.js'
 import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import { STEPS } from './steps/index.js'
+import { MODES } from './world.js'
 
 it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () => {
   let attempts = 0
@@ -22,7 +23,7 @@ it('puts a favored step into nearly every scenario', () => {
   assert.ok(scenarios.filter(({ steps }) => steps.some(([name]) => name === 'brokenLink')).length >= 18)
 })
 
-for (const mode of ['single', 'replicated', 'groups'] as const) {
+for (const mode of MODES) {
   const seeds = [...SEEDS[mode].first, ...SEEDS[mode].others]
   const scenarios = () => seeds.flatMap(seed => fc.sample(new Scenarios(mode), { seed, numRuns: 1 }))
 
@@ -31,6 +32,8 @@ for (const mode of ['single', 'replicated', 'groups'] as const) {
     assert.deepEqual(new Set(covered), new Set(Object.keys(STEPS[mode])))
   })
 
+  // Its clients have the default options.
+  if (mode === 'masters') continue
   // A run with up to nine brokers costs too much, so there the soak covers the other kinds.
   if (mode === 'groups') continue
   it(`covers every kind of producer hook with the ${mode} seeds`, () => {

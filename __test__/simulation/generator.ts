@@ -30,8 +30,13 @@ const PRODUCERS: fc.Arbitrary<ProducerSpec> = fc.record({
   tracing: fc.constantFrom(false, false, true)
 })
 
-/** A step takes longer with replicas. */
-const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 }, groups: { min: 10, max: 20 } }
+/** A step takes longer with replicas, and several seconds with plain masters. */
+const LENGTHS = {
+  single: { min: 20, max: 60 },
+  replicated: { min: 15, max: 40 },
+  groups: { min: 10, max: 20 },
+  masters: { min: 2, max: 8 }
+}
 
 const MOSTLY = fc.constantFrom(true, true, false)
 
@@ -84,6 +89,10 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
     const chosen = steps.filter(([name]) => kinds.includes(name) && !without.includes(name))
     const taken = chosen.slice(0, length)
     if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0] = { ...setup.groups[0]!, kind: 'orderly' }
+    // Its steps bring their own clients.
+    if (this.mode === 'masters') {
+      return new fc.Value({ mode: this.mode, settings: setup.settings, groups: [], steps: taken }, undefined)
+    }
     return new fc.Value({ mode: this.mode, ...setup, steps: taken }, undefined)
   }
 

@@ -108,6 +108,7 @@ async function finish(world: World): Promise<void> {
   await world.producers.observer.allHaveEnded()
   await lagMatches(world, model.subscribers)
   await statusesMatch(world)
+  if (world.mode === 'masters') return
   if (world.mode === 'groups') return startAllNodes(world)
   await drainWorker(world)
   await drainReader(world)

@@ -13,15 +13,11 @@ function number(text: string): number {
   return Number(text)
 }
 
-const STEP_NAMES = Object.keys({ ...STEPS.single, ...STEPS.replicated, ...STEPS.groups })
+const STEP_NAMES = [...new Set(MODES.flatMap(mode => Object.keys(STEPS[mode])))]
 
 const options = new Command('npm run test:soak --')
   .option('--minutes <n>', 'start no run after this time', number, 30)
-  .addOption(
-    new Option('--mode <mode>', 'one broker, one replica group or several (default: each seed runs in all)').choices(
-      MODES
-    )
-  )
+  .addOption(new Option('--mode <mode>', 'the layout of the servers (default: each seed runs in all)').choices(MODES))
   .option('--seed <n>', 'the first seed (default: random)', number)
   .option('--runs <n>', 'stop after so many runs (default: no limit, or 1 with --replay)', number)
   .option('--parallel <n>', 'runs at a time', number, 4)

@@ -10,10 +10,12 @@ import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
 import { type ProducerSpec, Producers } from './clients/producers.js'
 import type { ScheduleUser } from './clients/schedule-user.js'
+import { Service } from './clients/service.js'
 import { Model } from './model/model.js'
 import { type GroupSpec, Subscriber } from './model/subscriber.js'
 import { Violation } from './oracle/violation.js'
 import type { Cluster } from './system/cluster.js'
+import { PlainMasters } from './system/plain-masters.js'
 import { ReplicaGroup } from './system/replica-group.js'
 import type { ServerEvent } from './system/server-process.js'
 import type { Settings } from './system/settings.js'
@@ -22,7 +24,7 @@ import { SingleBroker } from './system/single-broker.js'
 import { Trace } from './trace.js'
 import { Waiter } from './waiter.js'
 
-export const MODES = ['single', 'replicated', 'groups'] as const
+export const MODES = ['single', 'replicated', 'groups', 'masters'] as const
 export type Mode = (typeof MODES)[number]
 
 interface Client {
@@ -38,6 +40,7 @@ export class World {
   readonly producers: Producers
   readonly worker = new PopWorker(this)
   readonly reader = new GrpcReader(this)
+  readonly service = new Service(this)
   readonly members: Member[] = []
   /** For the requests that `Admin` has no call for. */
   readonly remoting = new RemotingClient()
@@ -61,6 +64,7 @@ export class World {
     const [{ time }, directory] = [this.model, join(this.directory, 'controller')]
     if (mode === 'single') this.cluster = new SingleBroker(settings, time, onEvent)
     else if (mode === 'replicated') this.cluster = new ReplicaGroup(settings, time, onEvent, directory)
+    else if (mode === 'masters') this.cluster = new PlainMasters(settings, time, onEvent)
     else this.cluster = new SeveralGroups(settings, time, onEvent, directory, replicaGroups)
     this.wait = new Waiter(this.cluster, patienceMs)
   }
@@ -73,6 +77,11 @@ export class World {
   get nodes(): SeveralGroups {
     if (this.cluster instanceof SeveralGroups) return this.cluster
     throw new Error(`the mode ${this.mode} has no steps for several replica groups`)
+  }
+
+  get masters(): PlainMasters {
+    if (this.cluster instanceof PlainMasters) return this.cluster
+    throw new Error(`the mode ${this.mode} has no steps for plain masters`)
   }
 
   /** It stays true when that machine is removed, because others may have copied from it. */

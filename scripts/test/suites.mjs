@@ -21,6 +21,7 @@ const SLOW_FILES = [
   'simulation/replicated',
   'simulation/single',
   'simulation/groups',
+  'simulation/masters',
   // They start several node processes or several clusters.
   ...integration('cluster', ['added-groups', 'cluster-identity', 'cluster-state', 'elections', 'further-set', 'peers']),
   ...integration('cluster', ['retention-replicas', 'second-site', 'wrong-clock']),

@@ -48,6 +48,8 @@ export class SentMessage {
   isHooked = false
   /** The error of its send. */
   failure?: string
+  /** That error has no `mayBeStored`. */
+  isReportedUnstored = false
   key?: string
   deduplicationId?: string
   /** A purge may have freed its id. */

@@ -11,6 +11,7 @@ export function checkBody(model: Model, bytes: Buffer): SentMessage {
   if (!message?.bytes.equals(bytes))
     throw new Violation('intact', `nobody sent ${JSON.stringify(bytes.toString('utf8', 0, 40))}`)
   if (message.fate === 'cancelled') throw new Violation('cancelled', `${message} arrived`)
+  if (message.isReportedUnstored) throw new Violation('unstored', `${message} arrived after: ${message.failure}`)
   if (message.earliestIn > 0) throw new Violation('early', `${message} arrived ${message.earliestIn} ms early`)
   return message
 }

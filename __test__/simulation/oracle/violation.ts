@@ -1,6 +1,7 @@
 /** What the oracle checks. */
 const RULES = {
   stored: 'an acknowledged message is stored on time, or reported as dropped',
+  unstored: 'a failed send is stored only if its error has mayBeStored',
   routed: 'the topic of an acknowledged message has a route at the name servers that respond',
   once: 'a message is stored at most once, and so is a deduplication id within its window',
   delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
@@ -16,7 +17,8 @@ const RULES = {
   limit: 'no pop takes a group beyond its limit of messages in flight, or its rate',
   order: 'order holds where it is promised',
   carried: 'a link that carries bytes fails no stream or list',
-  home: 'an ordering key keeps its queue while a replica group is away',
+  home: 'an ordering key keeps its queue while a master or a replica group is away',
+  isolated: 'one sick server holds up only the messages that must go to it',
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',
   fenced: 'a member that has lost a queue does not move its offset back',

@@ -12,6 +12,7 @@ import { GROUP_STEPS } from './groups.js'
 import { GRPC_STEPS } from './grpc.js'
 import { LIFE_STEPS } from './life.js'
 import { LINK_STEPS } from './links.js'
+import { MASTERS_STEPS } from './masters.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { PEER_STEPS } from './peers.js'
@@ -55,7 +56,8 @@ export const STEPS = {
     ...FORWARDING_STEPS,
     ...FAILOVER_STEPS
   },
-  groups: { ...SEND_STEPS, join, leave, settle, deleteTopic, ...SEVERAL_GROUPS_STEPS }
+  groups: { ...SEND_STEPS, join, leave, settle, deleteTopic, ...SEVERAL_GROUPS_STEPS },
+  masters: MASTERS_STEPS
 } satisfies Record<Mode, object>
 
 type StepOf<Table> = {

@@ -50,7 +50,7 @@ export async function confirm(world: World, what: string, change: () => Promise<
     attempts++
     return change()
   })
-  if (attempts === 1 || world.mode === 'single') return
+  if (attempts === 1 || world.mode === 'single' || world.mode === 'masters') return
   await sendsAreAccepted(world)
   await confirm(world, what, change)
 }

@@ -38,7 +38,7 @@ async function writeFromOneBuffer(stream: Writable, messages: MessageInit[]): Pr
 }
 
 /** Each sends all its messages at once, and gives an outcome for each. */
-const SENDS = {
+export const SENDS = {
   plain: (producer, messages) => messages.map(message => producer.send(message)),
   keyed: abortably,
   identified: abortably,

@@ -4,7 +4,7 @@ import type { Machine } from './machine.js'
 import type { DiskFault, ServerProcess } from './server-process.js'
 import type { Settings } from './settings.js'
 
-/** The servers of a run. Clients reach two name servers, each behind a link. Only the second is ever disturbed. */
+/** The servers of a run. Clients reach two name servers, each behind a link. */
 export abstract class Cluster {
   readonly nameServers = [new Link(), new Link()] as const
   /** The names of the brokers, or of the replica groups. */

@@ -1,0 +1,51 @@
+/** The rules of several plain masters: a sick server holds up only what must go to it, and reorders no key. */
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import type { SendLoop } from '../clients/send-loop.js'
+import { SERVICE_TOPIC } from '../clients/service.js'
+import type { SentMessage } from '../model/message.js'
+import { type Topic, isSameQueue } from '../model/topic.js'
+import type { World } from '../world.js'
+import { Violation } from './violation.js'
+
+/** How many rounds of a loop a fault may fail or hold up. */
+export type Allowance = (loop: SendLoop) => number
+
+/** Waits until each loop has had so many prompt rounds in a row. It counts, so a slow machine only takes longer. */
+export function sendsFlow(world: World, loops: readonly SendLoop[], rounds: number, allowed: Allowance): Promise<void> {
+  for (const loop of loops) loop.streak = 0
+  return world.wait.until('isolated', 0, () => {
+    const hit = loops.find(loop => loop.setbacks.length > allowed(loop))
+    if (hit) throw new Violation('isolated', `${hit} had ${hit.setbacks.length} setbacks: ${hit.setbacks.at(-1)}`)
+    const behind = loops.find(({ streak }) => streak < rounds)
+    return behind === undefined ? '' : `${behind} does not recover: ${behind.setbacks.at(-1)}`
+  })
+}
+
+export function serviceReceives({ service, wait }: World, messages: readonly SentMessage[]): Promise<void> {
+  return wait.until('delivered', 0, () => {
+    const missing = messages.find(({ id }) => !service.received.has(id))
+    return missing === undefined ? '' : `the service lacks ${missing}`
+  })
+}
+
+/** Needs an audit just before. */
+export function checkKeysStayed({ entries }: Topic, loops: readonly SendLoop[]): void {
+  for (const { name, queue } of loops.flatMap(({ key }) => key ?? [])) {
+    const moved = entries.find(entry => entry.message.key === name && !isSameQueue(entry, queue))
+    if (moved) throw new Violation('home', `${moved.message} has left ${queue.brokerName}:${queue.queueId}`)
+  }
+}
+
+/** Both name servers come to have the writable queues of every master. */
+export function routesAreWhole({ cluster, model, remoting, wait }: World): Promise<void> {
+  const lookup = { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, extFields: { topic: SERVICE_TOPIC } }
+  const { writeQueueNums } = model.confirmed.get(`topic ${SERVICE_TOPIC}`) as { writeQueueNums: number }
+  return wait.until('routed', 0, async () => {
+    for (const { address } of cluster.nameServers) {
+      const route = Buffer.from((await remoting.invoke(address, lookup, { timeoutMs: 10_000 })).body ?? []).toString()
+      const isOnAll = (field: string): boolean => route.split(field).length > cluster.brokers.length
+      if (!isOnAll('"perm":6') || !isOnAll(`"writeQueueNums":${writeQueueNums}`)) return `${address} has "${route}"`
+    }
+    return ''
+  })
+}
