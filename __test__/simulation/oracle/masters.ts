@@ -21,10 +21,17 @@ export function sendsFlow(world: World, loops: readonly SendLoop[], rounds: numb
   })
 }
 
-export function serviceReceives({ service, wait }: World, messages: readonly SentMessage[]): Promise<void> {
+/** Half the time between two periodic lookups, which would find a returned master in any case. */
+const RECEIVE_MS = 15_000
+
+export function serviceReceives({ masters, service, wait }: World, messages: readonly SentMessage[]): Promise<void> {
+  const began = performance.now()
   return wait.until('delivered', 0, () => {
     const missing = messages.find(({ id }) => !service.received.has(id))
-    return missing === undefined ? '' : `the service lacks ${missing}`
+    if (missing === undefined) return ''
+    const isLate = performance.now() - began > RECEIVE_MS && !masters.stoodStillSince(began)
+    if (isLate) throw new Violation('isolated', `the service still lacks ${missing}`)
+    return `the service lacks ${missing}`
   })
 }
 
