@@ -511,6 +511,8 @@ export class ClientInstance {
       routes: this.routes,
       masters: this.masters,
       waitOptions: () => this.waitOptions(),
+      isAlive: name =>
+        this.features.of(this.routes.masterAddress(name) ?? '') !== undefined && !this.isMasterSick(name),
       producers: () => this.#producers.values(),
       consumers: () => (this.followers === undefined ? this.#consumers.values() : [this.followers]),
       changed: (topic, route, before) => {

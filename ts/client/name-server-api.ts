@@ -14,7 +14,7 @@ import { DEFAULT_TOPIC } from '../message/topics.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
-import { parseTopicRouteData } from '../route/topic-route-data.js'
+import { hasBroker, parseTopicRouteData } from '../route/topic-route-data.js'
 import { abortable } from './abortable.js'
 import { EmptyNameServers, countBrokers } from './empty-name-servers.js'
 import type { NameServers } from './name-servers.js'
@@ -27,6 +27,9 @@ const LISTS: ReadonlySet<number> = new Set([
   RequestCode.GET_TOPICS_BY_CLUSTER,
   RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS
 ])
+
+/** A route is at hand already, so a name server that hangs must not hold it up for long. */
+const SECOND_OPINION_MS = 1_000
 
 /** A timeout and an abort signal. */
 export interface WaitOptions {
@@ -69,7 +72,7 @@ export class NameServerApi {
    */
   async getTopicRoute(topic: string, options: WaitOptions): Promise<TopicRouteData | undefined> {
     const code = RequestCode.GET_ROUTEINFO_BY_TOPIC
-    // Our name server sends a notification when an unknown topic appears (`TopicRouteService.appeared`); Apache's
+    // Our name server sends a notification when an unknown topic appears (`TopicRouteService.refreshIfUsed`); Apache's
     // ignores the field.
     const { address, response } = await this.#invoke(code, { topic, tellWhenKnown: 'true' }, options)
     if (response.code === ResponseCode.TOPIC_NOT_EXIST) return undefined
@@ -81,6 +84,24 @@ export class NameServerApi {
         'check the client credentials and their permissions on the topic',
       { cause: error }
     )
+  }
+
+  /**
+   * The route of another name server that has all these brokers, if there is one. That server is used from then on.
+   * Never rejects.
+   */
+  async findRouteWith(topic: string, brokerNames: readonly string[]): Promise<TopicRouteData | undefined> {
+    const { addresses, chosen } = this.nameServers
+    const request = { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, extFields: { topic } }
+    const ask = async (address: string): Promise<{ address: string; route: TopicRouteData }> => {
+      const { code, body } = await this.#remoting.invoke(address, request, { timeoutMs: SECOND_OPINION_MS })
+      const route = code === ResponseCode.SUCCESS ? parseTopicRouteData(body) : undefined
+      if (route !== undefined && brokerNames.every(name => hasBroker(route, name))) return { address, route }
+      throw new RouteError(`${address} lacks them too`)
+    }
+    const found = await Promise.any(addresses.filter(address => address !== chosen).map(ask)).catch(() => undefined)
+    if (found !== undefined) this.nameServers.prefer(found.address)
+    return found?.route
   }
 
   /** Set if no server responded in the last round. */

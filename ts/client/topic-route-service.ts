@@ -1,5 +1,5 @@
 import type { TopicRouteData } from '../route/topic-route-data.js'
-import { clipQueueNums } from '../route/topic-route-data.js'
+import { clipQueueNums, hasBroker } from '../route/topic-route-data.js'
 import type { ConsumerInner, ProducerInner, TopicTemplate } from './client-instance.js'
 import type { MasterWatch } from './master-watch.js'
 import type { NameServerApi, WaitOptions } from './name-server-api.js'
@@ -12,6 +12,8 @@ export interface TopicRouteContext {
   readonly routes: RouteTable
   readonly masters: MasterWatch
   waitOptions(): WaitOptions
+  /** Whether the master of this broker is connected and responds. */
+  isAlive(brokerName: string): boolean
   producers(): Iterable<ProducerInner>
   consumers(): Iterable<Pick<ConsumerInner, 'subscribedTopics' | 'updateTopicRoute'>>
   /** A route was discovered or changed. */
@@ -92,7 +94,20 @@ export class TopicRouteService {
     const { nameServerApi, waitOptions } = this.#context
     const found = await nameServerApi.getTopicRoute(template?.createTopicKey ?? topic, waitOptions())
     if (found === undefined) return undefined
-    return this.#publish(topic, template === undefined ? found : clipQueueNums(found, template.defaultTopicQueueNums))
+    if (template !== undefined) return this.#publish(topic, clipQueueNums(found, template.defaultTopicQueueNums))
+    const overlooked = this.#overlookedBy(found, topic)
+    const fuller = overlooked.length > 0 ? await nameServerApi.findRouteWith(topic, overlooked) : undefined
+    return this.#publish(topic, fuller ?? found)
+  }
+
+  /**
+   * The plain masters that a route has lost although they respond. After a restart, a name server knows only the brokers
+   * that have registered since, which takes Apache's up to 30 seconds.
+   */
+  #overlookedBy(found: TopicRouteData, topic: string): string[] {
+    const { routes, masters, isAlive } = this.#context
+    const known = routes.get(topic)?.brokerDatas.map(({ brokerName }) => brokerName) ?? []
+    return known.filter(name => !hasBroker(found, name) && !masters.failsOver(name) && isAlive(name))
   }
 
   #publish(topic: string, found: TopicRouteData): TopicRouteData {

@@ -223,6 +223,10 @@ export function publishQueues(topic: string, route: TopicRouteData, homes?: Read
   )
 }
 
+export function hasBroker(route: TopicRouteData, name: string): boolean {
+  return route.brokerDatas.some(({ brokerName }) => brokerName === name)
+}
+
 /** The brokers that take a topic's sends, also those that have no master at the moment. */
 export function writableBrokers(topic: string, route: TopicRouteData): string[] {
   const writable = route.queueDatas.filter(({ perm }) => (perm & PermName.WRITE) !== 0)

@@ -6,7 +6,7 @@ import { ConnectionError } from '../../../ts/errors.js'
 import type { MessageInit } from '../../../ts/message/message.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, routeBody, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const MESSAGE = { topic: 'T', body: 'b' }
@@ -42,7 +42,10 @@ async function setUp(t: TestContext, { isOwn = false, queues = { a: 4, b: 4 } as
     else if (failure instanceof ConnectionError) pending.onFailed(failure)
     else pending.onResponse({ ...failure, version: 0, extFields: {}, body: Buffer.alloc(0) })
   }
-  const producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
+  const producer = new Producer(
+    { namesrvAddr: '127.0.0.1:9876;127.0.0.1:9877', producerGroup: 'pg' },
+    registryOf(remoting)
+  )
   await producer.start()
   t.after(() => producer.shutdown())
   /** Lets time pass until it has settled. */
@@ -174,4 +177,27 @@ describe('a send that may move', () => {
     await settled(producer.send(MESSAGE))
     assert.equal(remoting.requestsOf(RequestCode.UNREGISTER_CLIENT).length, 2)
   })
+})
+
+it('a list stores the keys of healthy masters before it waits for a sick one', async t => {
+  const { remoting, producer, brokers, settled } = await setUp(t)
+  const list = Array.from({ length: 16 }, (_, n) => ({ ...MESSAGE, orderingKey: `key-${n}` }))
+  const homes = (await settled(producer.sendBatch(list))).map(({ messageQueue }) => messageQueue.brokerName)
+  const [sick] = homes
+  remoting.healthHandler(`${sick}:10911`, 'refused')
+  brokers.fail = name => (name === sick ? DOWN : undefined)
+  const stored = [...homes.keys()].filter(index => homes[index] !== sick)
+  await assert.rejects(settled(producer.sendBatch(list)), { stored, mayBeStored: false })
+})
+
+it('a name server that lacks a master which responds is not believed, if another one has that master', async t => {
+  const { remoting, producer, brokers, settled } = await setUp(t)
+  const restarted = remoting.requestsOf(RequestCode.GET_ROUTEINFO_BY_TOPIC).at(-1)!.address
+  remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, ({ address }) => ({
+    body: routeBody(address === restarted ? { a: 4 } : { a: 4, b: 4 })
+  }))
+  t.mock.timers.tick(30_000)
+  await settle()
+  for (let count = 0; count < 8; count++) await settled(producer.send(MESSAGE))
+  assert.equal(brokers.attempts.toSorted().join(''), 'aaaabbbb')
 })

@@ -1,5 +1,6 @@
 import { Bulk } from '../../client/send/bulk.js'
 import { noteMayBeStored } from '../../client/send/outcome.js'
+import type { PublishTable } from '../../client/send/publish-table.js'
 import type { SendResult } from '../../client/send/result.js'
 import { RocketMQError } from '../../errors.js'
 import { type Message, idToCheck, liteTopicOf, priorityOf } from '../../message/message.js'
@@ -31,7 +32,7 @@ export async function sendList<Body>(
   maxBytes: number
 ): Promise<SendResult[]> {
   const list = given.some(hasJobFields) ? await sending.jobFields.forBatches(given, args) : given
-  const { table } = sending.context
+  const { table, instance } = sending.context
   const { topic } = list[0]!
   const isLite = list.some(hasLiteTopic)
   const needsRoute = !isLite && args.mq === undefined && list.some(hasDestination)
@@ -55,7 +56,13 @@ export async function sendList<Body>(
     // One by one, because Apache's broker acknowledges a batch of them and never delivers it.
     for (const index of indexes) if (errors.length === 0) onStored(index, (await sending.send(list[index]!, own))!)
   }
-  const unsent = groups.entries()
+  // The groups go one after another, so those that will have to wait go last.
+  const rank = ([, indexes]: [Destination, number[]]): number => {
+    const brokerName = info && homeOf(list[indexes[0]!]!, info, table)
+    if (brokerName === undefined) return 0
+    return instance.isMasterSick(brokerName) || instance.routes.masterAddress(brokerName) === undefined ? 1 : 0
+  }
+  const unsent = [...groups].sort((one, other) => rank(one) - rank(other)).values()
   const work = async (): Promise<void> => {
     for (const [to, indexes] of unsent) await sendGroup(to, indexes)
   }
@@ -86,11 +93,21 @@ function hasDestination(message: Message): boolean {
   return message.orderingKey !== undefined || idToCheck(message) !== undefined || priorityOf(message) !== undefined
 }
 
+/** The broker that the message has to go to, if there is one. */
+function homeOf(message: Message, info: TopicPublishInfo, table: PublishTable): string | undefined {
+  if (message.orderingKey !== undefined) return table.brokerNameOf(info.queueOfKey(message.orderingKey))
+  return brokerOfId(message, info)
+}
+
+function brokerOfId(message: Message, info: TopicPublishInfo): string | undefined {
+  const id = idToCheck(message)
+  return id === undefined ? undefined : info.brokerOfId(id)
+}
+
 /** The queue of its ordering key, or else the broker of its deduplication id together with its priority. */
 function destinationOf(message: Message, info: TopicPublishInfo): Destination {
   if (message.orderingKey !== undefined) return info.queueOfKey(message.orderingKey)
-  const id = idToCheck(message)
-  const brokerName = id === undefined ? undefined : info.brokerOfId(id)
+  const brokerName = brokerOfId(message, info)
   const priority = priorityOf(message)
   return priority === undefined ? brokerName : `${brokerName ?? ''} ${priority}`
 }
