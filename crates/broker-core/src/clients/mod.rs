@@ -1,7 +1,6 @@
 //! Connected clients, as their heartbeats describe them.
 
 pub mod channel;
-pub(crate) mod checks;
 pub(crate) mod consumers;
 mod filters;
 pub(crate) mod producers;
@@ -11,7 +10,6 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 
-use checks::PendingChecks;
 use consumers::ConsumerManager;
 use producers::ProducerManager;
 
@@ -22,8 +20,6 @@ pub(crate) struct Clients {
     pub(crate) consumers: ConsumerManager,
     /// Producers by group.
     pub(crate) producers: ProducerManager,
-    /// The transaction checks for the producers.
-    pub(crate) checks: Mutex<PendingChecks>,
     /// Group to fingerprint of its last heartbeat.
     pub(crate) fingerprints: Mutex<HashMap<String, i32>>,
 }

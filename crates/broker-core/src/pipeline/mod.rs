@@ -7,6 +7,7 @@ pub(crate) mod delivery;
 mod inherited_ends;
 pub(crate) mod latest_ends;
 mod lite_log;
+pub(crate) mod pending_checks;
 pub(crate) mod routing;
 pub(crate) mod sequences;
 pub mod writer;

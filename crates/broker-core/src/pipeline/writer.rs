@@ -16,6 +16,7 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
 use super::inherited_ends::InheritedEnds;
 use super::latest_ends::LatestEnds;
+use super::pending_checks::PendingChecks;
 use super::sequences::Sequences;
 use crate::acks::{OnAck, PendingAcks};
 use crate::deduplication::Deduplication;
@@ -90,6 +91,8 @@ pub struct Writer {
     pub(crate) lite: Arc<Lite>,
     pub(crate) sequences: Arc<Sequences>,
     pub(crate) latest_ends: LatestEnds,
+    /// The checks of open transactions, which their ends release.
+    pub(crate) checks: Mutex<PendingChecks>,
     pub(crate) inherited_ends: InheritedEnds,
     pub(crate) record_times: RecordTimes,
     /// Timer slots that take no more messages, as time / precision.
@@ -134,6 +137,7 @@ impl Writer {
             lite,
             sequences,
             latest_ends: LatestEnds::default(),
+            checks: Default::default(),
             inherited_ends: InheritedEnds::default(),
             record_times,
             congested_slots: Mutex::default(),

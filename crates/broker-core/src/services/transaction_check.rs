@@ -21,7 +21,6 @@ use super::runner::Attempt;
 use super::transaction_age::prepared_ms;
 use crate::clients::Clients;
 use crate::clients::channel::{ClientChannel, Notification};
-use crate::clients::checks::{CheckState, PendingChecks, Recipients, WINDOW};
 use crate::config::BrokerConfig;
 use crate::derived::{DerivedState, Occasion};
 use crate::error::BrokerError;
@@ -33,6 +32,7 @@ use crate::message::queue_entries::is_before;
 use crate::names;
 use crate::names::{TRANS_CHECK_GROUP as GROUP, TRANS_HALF_TOPIC as HALVES, TRANS_OP_TOPIC as OPS};
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, read_record};
+use crate::pipeline::pending_checks::{CheckState, PendingChecks, Recipients, WINDOW};
 use crate::pipeline::writer::Writer;
 
 /// Half messages that wait for a producer stay in place until each round has to scan this many entries after them.
@@ -73,7 +73,7 @@ struct Ops {
 impl TransactionCheck {
     /// Begins with a pause: no producer is connected yet.
     pub(crate) fn new(writer: Arc<Writer>, clients: Arc<Clients>, wake: Unparker) -> Self {
-        *clients.checks.lock() = PendingChecks::new(wake);
+        *writer.checks.lock() = PendingChecks::new(wake);
         let started = writer.clock.uptime();
         Self { writer, clients, started, last_round: started }
     }
@@ -81,13 +81,13 @@ impl TransactionCheck {
     /// Scans the half messages when it is time, sends queued checks, and returns the pause until the next call.
     pub(crate) fn round(&mut self, is_last: bool) -> Attempt<Duration> {
         if is_last {
-            *self.clients.checks.lock() = PendingChecks::default();
+            *self.writer.checks.lock() = PendingChecks::default();
             return Ok(Duration::MAX);
         }
         let now = self.writer.clock.uptime();
         let interval = Duration::from_millis(self.writer.meta.config().transaction_check_interval.max(1));
         if now >= self.last_round + interval {
-            let silent = self.clients.checks.lock().expire(now, interval);
+            let silent = self.writer.checks.lock().expire(now, interval);
             for Recipients { group, topic } in silent {
                 self.writer.meta.config().events.emit(BrokerEvent::ChecksUnanswered { group, topic });
             }
@@ -96,7 +96,7 @@ impl TransactionCheck {
             }
             self.last_round = now;
         }
-        let all = self.clients.checks.lock().release_answered();
+        let all = self.writer.checks.lock().release_answered();
         let mut has_more = false;
         for recipients in &all {
             has_more |= self.send_queued(recipients, now)?;
@@ -111,7 +111,7 @@ impl TransactionCheck {
         let mut producers = self.clients.producers.available(&recipients.group, &recipients.topic);
         for _ in 0..WINDOW {
             producers.retain(|producer| !producer.is_congested());
-            let next = self.clients.checks.lock().take_next(recipients, &producers, now);
+            let next = self.writer.checks.lock().take_next(recipients, &producers, now);
             let Some((producer, position)) = next else { return Ok(false) };
             if let Some(half) = read_record(&self.writer.store, position, &mut buffer)? {
                 ask_for_end(&self.writer.meta.config(), &*producer, &half);
@@ -125,7 +125,7 @@ impl TransactionCheck {
         let began_ms = clock.now_ms();
         let Some((mut next, end)) = unchecked(&self.writer, HALVES, queue_id)? else { return Ok(()) };
         let ops = Ops::read(&self.writer, queue_id)?;
-        self.clients.checks.lock().remove_ended(|(queue, offset)| queue == queue_id && ops.ended.contains(&offset));
+        self.writer.checks.lock().remove_ended(|(queue, offset)| queue == queue_id && ops.ended.contains(&offset));
         let (mut postponed, mut seen, mut buffer) = (Vec::new(), HashSet::new(), Vec::new());
         'scan: while next < end {
             let entries = store.entries(HALVES, queue_id, next, CHUNK)?;
@@ -145,7 +145,7 @@ impl TransactionCheck {
                 let is_in_the_way = entry.physical_offset < store.wanted_log_start() || end - next > MAX_RESCAN;
                 let verdict = half.as_ref().map(|half| self.judge(half, began_ms)).transpose()?;
                 if let (Some(half), Some(Verdict::Repeat)) = (&half, &verdict) {
-                    self.clients.checks.lock().queue(recipients_of(half), half, entry.physical_offset);
+                    self.writer.checks.lock().queue(recipients_of(half), half, entry.physical_offset);
                 }
                 let verdict = match verdict {
                     Some(Verdict::TooYoung) => {
@@ -178,7 +178,7 @@ impl TransactionCheck {
 
     fn judge(&self, half: &MessageRecord<'_>, now_ms: i64) -> Result<Verdict, Refusal> {
         let config = self.writer.meta.config();
-        let state = self.clients.checks.lock().state(half);
+        let state = self.writer.checks.lock().state(half);
         let is_answered = state == Some(CheckState::Answered);
         if is_answered && checks(half) >= config.transaction_check_max.max(1) {
             return Ok(Verdict::GiveUp("no producer knew the outcome within transactionCheckMax checks"));
@@ -245,11 +245,11 @@ impl TransactionCheck {
         let Some(half) = half else { return Ok(()) };
         match (delivery.batch.records.outcome(0).filter(|_| is_copied), verdict) {
             (Some(copy), Verdict::Ask) => {
-                self.clients.checks.lock().queue(recipients_of(&half), &half, copy.physical_offset)
+                self.writer.checks.lock().queue(recipients_of(&half), &half, copy.physical_offset)
             }
-            (Some(copy), _) => self.clients.checks.lock().moved(&half, copy.physical_offset),
+            (Some(copy), _) => self.writer.checks.lock().moved(&half, copy.physical_offset),
             (None, _) => {
-                self.clients.checks.lock().remove(&half);
+                self.writer.checks.lock().remove(&half);
                 if let Some((topic, _)) = destination(&half.properties) {
                     stats.half_messages.lock().add(topic, -1, clock.now_ms());
                 }

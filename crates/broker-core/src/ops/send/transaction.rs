@@ -78,12 +78,12 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
         Resolution::Commit => (true, sys_flag::TRANSACTION_COMMIT),
         Resolution::Rollback => (false, sys_flag::TRANSACTION_ROLLBACK),
         Resolution::Unknown => {
-            core.clients.checks.lock().answered(half);
+            core.writer.checks.lock().answered(half);
             return Ok(Ticket::default());
         }
     };
     // If the end cannot be stored, the next round queues another check.
-    core.clients.checks.lock().remove(half);
+    core.writer.checks.lock().remove(half);
     let transaction = match core.writer.inherited_ends.outcome(&core.store, half)? {
         Some(known) => Transaction::Ended(known),
         None => core.writer.latest_ends.claim(half, flag)?,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::Unparker;
 
-use super::channel::ClientChannel;
+use crate::clients::channel::ClientChannel;
 use crate::message::half_message::origin;
 
 /// How many checks a producer has in flight for each topic.
