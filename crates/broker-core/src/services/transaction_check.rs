@@ -92,21 +92,26 @@ impl TransactionCheck {
                 self.writer.meta.config().events.emit(BrokerEvent::ChecksUnanswered { group, topic });
             }
             for queue in self.writer.store.queues_of(HALVES) {
-                self.check(queue.queue_id())?;
+                self.check(queue.queue_id(), now)?;
             }
             self.last_round = now;
         }
+        Ok(if self.send_queued(now)? { Duration::ZERO } else { (self.last_round + interval).saturating_sub(now) })
+    }
+
+    /// Sends checks to the producers that have room. Returns whether more could be sent.
+    fn send_queued(&self, now: Duration) -> Result<bool, Refusal> {
         let all = self.writer.checks.lock().release_answered();
         let mut has_more = false;
         for recipients in &all {
-            has_more |= self.send_queued(recipients, now)?;
+            has_more |= self.send_window(recipients, now)?;
         }
-        Ok(if has_more { Duration::ZERO } else { (self.last_round + interval).saturating_sub(now) })
+        Ok(has_more)
     }
 
     /// Sends at most one window, so that producers that answer at once hold up no others. Returns whether more could be
     /// sent.
-    fn send_queued(&self, recipients: &Recipients, now: Duration) -> Result<bool, Refusal> {
+    fn send_window(&self, recipients: &Recipients, now: Duration) -> Result<bool, Refusal> {
         let mut buffer = Vec::new();
         let mut producers = self.clients.producers.available(&recipients.group, &recipients.topic);
         for _ in 0..WINDOW {
@@ -120,7 +125,7 @@ impl TransactionCheck {
         Ok(true)
     }
 
-    fn check(&self, queue_id: i32) -> Attempt {
+    fn check(&self, queue_id: i32, now: Duration) -> Attempt {
         let Writer { clock, meta, store, .. } = &*self.writer;
         let began_ms = clock.now_ms();
         let Some((mut next, end)) = unchecked(&self.writer, HALVES, queue_id)? else { return Ok(()) };
@@ -128,6 +133,8 @@ impl TransactionCheck {
         self.writer.checks.lock().remove_ended(|(queue, offset)| queue == queue_id && ops.ended.contains(&offset));
         let (mut postponed, mut seen, mut buffer) = (Vec::new(), HashSet::new(), Vec::new());
         'scan: while next < end {
+            // A large backlog can take the whole interval to scan, and its producers must not be idle meanwhile.
+            self.send_queued(now)?;
             let entries = store.entries(HALVES, queue_id, next, CHUNK)?;
             if entries.is_empty() {
                 break;
