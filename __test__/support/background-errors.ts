@@ -43,7 +43,8 @@ const hasCode = (error: Error, ...codes: number[]): boolean =>
 const LATE_RESPONSE = failedRequest(
   error =>
     (error instanceof TimeoutError && error.address !== undefined) ||
-    (error instanceof ConnectionError && error.message.includes('silent for the whole time of a request'))
+    (error instanceof ConnectionError &&
+      /silent for the whole time|responds only on a new connection/.test(error.message))
 )
 
 /** A server is unreachable, is not the master, lacks its replicas, or has just started and knows no consumers yet. */

@@ -5,6 +5,7 @@ import { Compressor } from '../../../ts/message/compressor.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
+import { OUTAGE, allow } from '../../support/background-errors.js'
 import { FakeCluster, FakeServer, stored } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
 import { LONG, entry, requestTo, senderOf } from '../helpers/raw-sends.js'
@@ -30,7 +31,7 @@ async function twoMasters(t: TestContext, options: Partial<ProducerOptions> = {}
   const b = await pausable(t)
   cluster.addresses.set('b', b.address)
   const namesrvAddr = cluster.nameServerAddress
-  const producer = new Producer({ namesrvAddr, producerGroup: 'pg', onError: () => undefined, ...options })
+  const producer = new Producer({ namesrvAddr, producerGroup: 'pg', onError: allow(OUTAGE), ...options })
   await producer.start()
   t.after(() => producer.shutdown().then(() => cluster[Symbol.asyncDispose]()))
   const send = async () => (await producer.send({ topic: 'T', body: 'b' })).messageQueue.brokerName
@@ -53,9 +54,8 @@ describe('a sick master', { concurrency: true }, () => {
         return cluster.sends.length - before >= round.length
       })
       b.resume()
-      await Promise.all(sends)
+      assert.ok((await Promise.all(sends)).includes('b'), 'its sends have waited for it')
       await until('b is used again', async () => (await send()) === 'b')
-      assert.equal(b.server.connections, 1)
     })
   }
 
@@ -63,6 +63,20 @@ describe('a sick master', { concurrency: true }, () => {
     const { b, send } = await twoMasters(t, { retryTimesWhenSendFailed: 0 })
     await b.server[Symbol.asyncDispose]()
     await until('a whole round succeeds', () => Promise.all([send(), send(), send(), send()]).catch(() => false))
+  })
+
+  it('loses a connection under a send with more time if it responds on a new one', async t => {
+    let dropped: unknown
+    await using server = await FakeServer.start((request, socket) => {
+      if (socket !== (dropped ??= socket)) socket.write(stored(request))
+    })
+    const client = new RemotingClient()
+    t.after(() => client.close())
+    const reasons: string[] = []
+    client.setCloseHandler((_, reason) => reasons.push(reason))
+    senderOf(client, server.address, new Compressor(5)).send([entry('T', 0, Buffer.from('b'))])
+    await until('it responds', () => client.invoke(server.address, requestTo('T'), { timeoutMs: 600, isPatient: true }))
+    assert.match(reasons[0]!, /responds only on a new connection/)
   })
 
   it('keeps its connection through a short timeout only while a send has more time', async t => {

@@ -24,6 +24,14 @@ const TIE_WAIT: Duration = Duration::from_millis(100);
 /// Then requests leave without a result, with half of the default timeout.
 const MAX_CHECK_TIME: Duration = Duration::from_millis(1500);
 
+/// Why a connection is checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Suspicion {
+    Quiet,
+    /// A request has timed out in silence, while sends still have time.
+    TimedOut,
+}
+
 /// Since when a connection has shown no life. The monotonic clock may stand still while the host sleeps, and the wall
 /// clock may be set back, so the one that has advanced more counts.
 #[derive(Default)]
@@ -61,9 +69,14 @@ impl<H: ChannelHandler> Channel<H> {
         if self.next_check_ms(wire, now_ms) > now_ms || !wire.connection.is_open() {
             return;
         }
+        self.begin_check(state, Suspicion::Quiet);
+    }
+
+    pub(super) fn begin_check(self: &Arc<Self>, state: &mut State<H>, suspicion: Suspicion) {
+        let Phase::Open(wire) = &state.phase else { return };
         let wire = Arc::clone(wire);
         state.phase = Phase::Checking(Arc::clone(&wire));
-        self.shared.loops.next().spawn(self.shared.supervised(Arc::clone(self).check(wire)));
+        self.shared.loops.next().spawn(self.shared.supervised(Arc::clone(self).check(wire, suspicion)));
     }
 
     /// A consumer that waits for messages submits nothing, so the timer starts its checks. Returns the time of the
@@ -78,7 +91,7 @@ impl<H: ChannelHandler> Channel<H> {
         if check_at_ms > now_ms { check_at_ms } else { u64::MAX }
     }
 
-    async fn check(self: Arc<Self>, wire: Arc<Wire<H::Pending>>) {
+    async fn check(self: Arc<Self>, wire: Arc<Wire<H::Pending>>, suspicion: Suspicion) {
         let shared = &self.shared;
         let is_forgotten = tokio::select! {
             biased;
@@ -92,7 +105,7 @@ impl<H: ChannelHandler> Channel<H> {
             return;
         }
         // A server may read nothing more while it works on another request. Its timeout decides then.
-        if is_forgotten && wire.is_replaceable() {
+        if is_forgotten && (suspicion == Suspicion::TimedOut || wire.is_replaceable()) {
             return wire.connection.close("the network has dropped it: the server responds only on a new connection");
         }
         let now_ms = shared.now_ms();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::check::Suspicion;
 use super::terms::{Subqueue, Terms, Timing};
 use super::wire::{InFlight, Wire};
 use super::{Channel, Phase, State};
@@ -41,6 +42,9 @@ impl<H: ChannelHandler> Channel<H> {
             // Its end wakes the handler, whose retries then find a channel that connects again.
             wire.connection.close("it was silent for the whole time of a request that timed out");
             return sweep.next_ms;
+        }
+        if is_silent {
+            self.begin_check(state, Suspicion::TimedOut);
         }
         self.advance(state);
         self.shared.handler.batch_ended();
