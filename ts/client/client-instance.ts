@@ -41,8 +41,8 @@ export interface ProducerInner {
   publishTopics(): Iterable<string>
   /** Whether it waits for the route of this topic. */
   isPublishTopicNeedUpdate(topic: string): boolean
-  /** A topic's route was discovered or changed. */
-  updateTopicRoute(topic: string, route: TopicRouteData): void
+  /** A topic's route was discovered or changed. @param removedFrom brokers that are there, but have lost the topic */
+  updateTopicRoute(topic: string, route: TopicRouteData, removedFrom?: readonly string[]): void
   /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }
@@ -341,6 +341,11 @@ export class ClientInstance {
   isMasterSick(brokerName: string): boolean {
     const address = this.routes.masterAddress(brokerName)
     return address !== undefined && (this.health.isSick(address) || this.health.isSick(this.sendAddress(address)))
+  }
+
+  /** Whether sends to this broker have to wait: its master is sick, or in no route. */
+  isMasterAway(brokerName: string): boolean {
+    return this.routes.masterAddress(brokerName) === undefined || this.isMasterSick(brokerName)
   }
 
   /** The address for sends to a broker: its VIP channel, if enabled (`common/MixAll.java#brokerVIPChannel`). */

@@ -35,7 +35,7 @@ export class EmptyNameServers {
     if (recent !== undefined) return recent.count
     const count = this.#remoting
       .invoke(address, { code: RequestCode.GET_BROKER_CLUSTER_INFO, extFields: {} }, { timeoutMs })
-      .then(countBrokers)
+      .then(response => brokersIn(response)?.length)
       .catch(() => undefined)
     this.#probes.set(address, { atMs: nowMs, count })
     // A broker may register at any moment.
@@ -44,9 +44,9 @@ export class EmptyNameServers {
   }
 }
 
-/** The number of brokers in a response to GET_BROKER_CLUSTER_INFO; undefined if it has no table of them. */
-export function countBrokers({ code, body }: RemotingCommand): number | undefined {
+/** The names of the brokers in a response to GET_BROKER_CLUSTER_INFO; undefined if it has no table of them. */
+export function brokersIn({ code, body }: RemotingCommand): string[] | undefined {
   if (code !== ResponseCode.SUCCESS) return undefined
   const info = parseFastJson(body, 'the cluster info') as { brokerAddrTable?: object } | null
-  return info?.brokerAddrTable ? Object.keys(info.brokerAddrTable).length : undefined
+  return info?.brokerAddrTable ? Object.keys(info.brokerAddrTable) : undefined
 }

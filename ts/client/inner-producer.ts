@@ -87,8 +87,8 @@ export class InnerProducer implements ProducerInner {
     return this.#table?.isPublishTopicNeedUpdate(topic) ?? false
   }
 
-  updateTopicRoute(topic: string, route: TopicRouteData): void {
-    this.#table?.updateTopicRoute(topic, route)
+  updateTopicRoute(topic: string, route: TopicRouteData, removedFrom?: readonly string[]): void {
+    this.#table?.updateTopicRoute(topic, route, removedFrom)
   }
 
   /** Fails the sends that wait for an unavailable broker. */

@@ -16,7 +16,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { hasBroker, parseTopicRouteData } from '../route/topic-route-data.js'
 import { abortable } from './abortable.js'
-import { EmptyNameServers, countBrokers } from './empty-name-servers.js'
+import { EmptyNameServers, brokersIn } from './empty-name-servers.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
 
@@ -109,11 +109,16 @@ export class NameServerApi {
 
   /** Whether no broker is registered; false when the name server gives no result. Never rejects. */
   async knowsNoBroker(options: WaitOptions): Promise<boolean> {
+    return (await this.registeredBrokers(options))?.length === 0
+  }
+
+  /** Their names; undefined when the name server gives no result, as a proxy does. Never rejects. */
+  async registeredBrokers(options: WaitOptions): Promise<string[] | undefined> {
     try {
       const { response } = await this.#invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)
-      return countBrokers(response) === 0
+      return brokersIn(response)
     } catch {
-      return false
+      return undefined
     }
   }
 

@@ -96,8 +96,16 @@ export class TopicRouteService {
     if (found === undefined) return undefined
     if (template !== undefined) return this.#publish(topic, clipQueueNums(found, template.defaultTopicQueueNums))
     const overlooked = this.#overlookedBy(found, topic)
-    const fuller = overlooked.length > 0 ? await nameServerApi.findRouteWith(topic, overlooked) : undefined
-    return this.#publish(topic, fuller ?? found)
+    if (overlooked.length === 0) return this.#publish(topic, found)
+    const fuller = await nameServerApi.findRouteWith(topic, overlooked)
+    if (fuller !== undefined) return this.#publish(topic, fuller)
+    // A broker that stops leaves the name server before it closes its connections. One that has lost the topic stays.
+    const registered = await nameServerApi.registeredBrokers(waitOptions())
+    const removedFrom = overlooked.filter(name => registered?.includes(name))
+    if (removedFrom.length === 0) return this.#publish(topic, found)
+    // They may have registered only after the first lookup.
+    const latest = await nameServerApi.getTopicRoute(topic, waitOptions())
+    return latest && this.#publish(topic, latest, removedFrom)
   }
 
   /**
@@ -110,13 +118,13 @@ export class TopicRouteService {
     return known.filter(name => !hasBroker(found, name) && !masters.failsOver(name) && isAlive(name))
   }
 
-  #publish(topic: string, found: TopicRouteData): TopicRouteData {
+  #publish(topic: string, found: TopicRouteData, removedFrom?: readonly string[]): TopicRouteData {
     const { masters, routes, producers, consumers } = this.#context
     const route = masters.correct(found)
     const before = routes.get(topic)
     const changed = routes.put(topic, route)
     for (const producer of producers()) {
-      if (changed || producer.isPublishTopicNeedUpdate(topic)) producer.updateTopicRoute(topic, route)
+      if (changed || producer.isPublishTopicNeedUpdate(topic)) producer.updateTopicRoute(topic, route, removedFrom)
     }
     for (const consumer of consumers()) consumer.updateTopicRoute(topic, route)
     if (changed) this.#context.changed(topic, route, before)

@@ -43,7 +43,7 @@ const OWN_OPTIONS = {
   sendMsgTimeout: timeMs(3_000, 1),
   /**
    * The timeout of each attempt but the last, in milliseconds; −1 disables it. Unlike in Java, it also applies to
-   * sends with a callback.
+   * sends with a callback. It does not apply to a fixed queue of Apache's broker, which would store each attempt.
    * @default -1
    */
   sendMsgMaxTimeoutPerRequest: timeMs(-1, -1),

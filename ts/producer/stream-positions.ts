@@ -18,6 +18,11 @@ export class StreamPositions {
     return first
   }
 
+  /** How many a source would write again that resumes at {@link acknowledgedUpTo}. */
+  get toRepeat(): number {
+    return this.#written - this.acknowledgedUpTo
+  }
+
   /** Returns the position of a new message. */
   add(): number {
     return this.#written++

@@ -1,5 +1,6 @@
 import { Writable } from 'node:stream'
 import { Bulk } from '../client/send/bulk.js'
+import { noteMayBeStored } from '../client/send/outcome.js'
 import { warnOfMistake } from '../diagnostics.js'
 import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, quoted } from '../errors.js'
 import { Message, bodyBytesOf, isMessageField } from '../message/message.js'
@@ -133,7 +134,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     try {
       message = this.#messageOf(chunk)
     } catch (error) {
-      callback(this.#failure(chunk, '', error))
+      callback(this.#failure(chunk, '', error, this.#positions.toRepeat))
       return
     }
     const position = this.#positions.add()
@@ -142,7 +143,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     const { topic } = message
     this.#send(message, this.#sendOptions).then(
       () => this.#onAcknowledged(position, bytes),
-      (error: unknown) => this.destroy(this.#failure(chunk, topic, error))
+      (error: unknown) => this.destroy(this.#failure(chunk, topic, error, this.#positions.toRepeat - 1))
     )
     if (this.#hasRoom) callback()
     else this.#resume = callback
@@ -171,8 +172,11 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     return this.#options.maxInFlightMessages * Math.min(MAX_DISTANCE, Math.max(1, distance))
   }
 
-  #failure(chunk: WritableChunk<Body>, topic: string, error: unknown): WriteError {
-    return new WriteError(chunk, topic, asRocketMQError(error), this.acknowledgedUpTo)
+  /** @param others how many other messages the stream has taken from `acknowledgedUpTo` on */
+  #failure(chunk: WritableChunk<Body>, topic: string, error: unknown, others: number): WriteError {
+    const failure = new WriteError(chunk, topic, asRocketMQError(error), this.acknowledgedUpTo)
+    noteMayBeStored(failure, others > 0)
+    return failure
   }
 
   #onAcknowledged(position: number, bytes: number): void {

@@ -19,13 +19,18 @@ export class KeyQueues {
   readonly #away = new Map<string, number>()
 
   /** @param current the queues that the route has for keys */
-  constructor(current: readonly MessageQueue[], route: TopicRouteData, before: KeyQueues | undefined) {
+  constructor(
+    current: readonly MessageQueue[],
+    route: TopicRouteData,
+    before: KeyQueues | undefined,
+    removedFrom: readonly string[]
+  ) {
     this.#queues = current
     // The queues of these topics do not depend on which brokers are there.
     if (before === undefined || route.orderTopicConf !== undefined || route.logicalQueues !== undefined) return
     // A master that is there without writable queues is being drained, so its keys have to move.
     const masters = route.brokerDatas.filter(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID))
-    const present = new Set([...current, ...masters].map(({ brokerName }) => brokerName))
+    const present = new Set([...current, ...masters].map(({ brokerName }) => brokerName).concat(removedFrom))
     const kept = before.#queues.filter(({ brokerName }) => !present.has(brokerName))
     const untilMs = timers.now() + MAX_ABSENCE_MS
     for (const { brokerName } of kept) this.#away.set(brokerName, before.#away.get(brokerName) ?? untilMs)

@@ -46,15 +46,18 @@ export class TopicPublishInfo {
   /** By broker, the queue of the lowest priority; empty for other topics. */
   readonly #lowest = new Map<string, MessageQueue>()
 
-  /** @param before the topic's previous state */
-  constructor(topic: string, found: TopicRouteData, before?: TopicPublishInfo) {
+  /**
+   * @param before the topic's previous state
+   * @param removedFrom the brokers that have left the route because the topic was deleted there
+   */
+  constructor(topic: string, found: TopicRouteData, before?: TopicPublishInfo, removedFrom: readonly string[] = []) {
     const { route, homes } = wholeRoute(topic, found)
     this.topic = topic
     this.messageQueues = publishQueues(topic, found)
     this.homes = homes
     const keyQueues = homes.size === 0 ? this.messageQueues : publishQueues(topic, route, homes)
     const current = keyQueues.length === this.messageQueues.length ? this.messageQueues : keyQueues
-    this.#keyQueues = new KeyQueues(current, found, before && before.#keyQueues)
+    this.#keyQueues = new KeyQueues(current, found, before && before.#keyQueues, removedFrom)
     this.#logical = route.logicalQueues
     this.#brokerNames = writableBrokers(topic, route)
     this.#liteQueues = liteQueues(topic, route)

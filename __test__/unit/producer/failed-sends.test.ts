@@ -1,6 +1,6 @@
 /** Every form of a send meets the same failures on plain masters. */
 import assert from 'node:assert/strict'
-import { pipeline } from 'node:stream/promises'
+import { finished, pipeline } from 'node:stream/promises'
 import { type TestContext, describe, it } from 'node:test'
 import { ConnectionError } from '../../../ts/errors.js'
 import type { MessageInit } from '../../../ts/message/message.js'
@@ -25,7 +25,10 @@ const FORMS: Record<string, (producer: Producer, message: MessageInit) => Promis
   'a stream': (producer, message) => pipeline([message], producer.asWritable())
 }
 
-async function setUp(t: TestContext, { isOwn = false, queues = { a: 4, b: 4 } as Record<string, number> } = {}) {
+async function setUp(
+  t: TestContext,
+  { options = {}, isOwn = false, queues = { a: 4, b: 4 } as Record<string, number> } = {}
+) {
   mockTimers(t)
   const remoting = new FakeRemoting()
   const brokers = {
@@ -43,7 +46,7 @@ async function setUp(t: TestContext, { isOwn = false, queues = { a: 4, b: 4 } as
     else pending.onResponse({ ...failure, version: 0, extFields: {}, body: Buffer.alloc(0) })
   }
   const producer = new Producer(
-    { namesrvAddr: '127.0.0.1:9876;127.0.0.1:9877', producerGroup: 'pg' },
+    { namesrvAddr: '127.0.0.1:9876;127.0.0.1:9877', producerGroup: 'pg', ...options },
     registryOf(remoting)
   )
   await producer.start()
@@ -187,7 +190,7 @@ it('a list stores the keys of healthy masters before it waits for a sick one', a
   remoting.healthHandler(`${sick}:10911`, 'refused')
   brokers.fail = name => (name === sick ? DOWN : undefined)
   const stored = [...homes.keys()].filter(index => homes[index] !== sick)
-  await assert.rejects(settled(producer.sendBatch(list)), { stored, mayBeStored: false })
+  await assert.rejects(settled(producer.sendBatch(list)), { stored, mayBeStored: true })
 })
 
 it('a name server that lacks a master which responds is not believed, if another one has that master', async t => {
@@ -201,3 +204,51 @@ it('a name server that lacks a master which responds is not believed, if another
   for (let count = 0; count < 8; count++) await settled(producer.send(MESSAGE))
   assert.equal(brokers.attempts.toSorted().join(''), 'aaaabbbb')
 })
+
+it('a stream says that other messages than its failed one may be stored', async t => {
+  const { producer, failWith, settled } = await setUp(t)
+  failWith({ code: 13, remark: 'illegal' })
+  const stream = producer.asWritable()
+  stream.write(MESSAGE)
+  await assert.rejects(settled(finished(stream.end(MESSAGE))), { acknowledgedUpTo: 0, mayBeStored: true })
+})
+
+it("an attempt in a fixed queue of Apache's broker is not cut short", async t => {
+  const { remoting, producer, settled } = await setUp(t, { options: { sendMsgMaxTimeoutPerRequest: 500 } })
+  for (const message of [MESSAGE, KEYED]) await settled(producer.send(message))
+  assert.deepEqual(
+    remoting.sends.slice(-2).map(send => send.timeoutMs),
+    [500, 3_000]
+  )
+})
+
+it('the sends for a master that is away leave room for the others', async t => {
+  const options = { backPressureForAsyncSendNum: 10, onBackPressure: 'fail' }
+  const { remoting, producer, brokers, settled } = await setUp(t, { options })
+  const { brokerName: sick } = (await settled(producer.send(KEYED))).messageQueue
+  remoting.healthHandler(`${sick}:10911`, 'refused')
+  brokers.fail = name => (name === sick ? DOWN : undefined)
+  const failures = []
+  for (let count = 0; count < 20; count++) {
+    failures.push(producer.send(KEYED).catch(error => error.code))
+    await settled(producer.send(MESSAGE))
+    t.mock.timers.tick(100)
+  }
+  assert.deepEqual([...new Set(await settled(Promise.all(failures)))], ['RMQ_SEND', 'RMQ_BUSY'])
+})
+
+for (const [what, registered, keepsKeys] of [
+  ['has lost the topic gives up its keys at once', { a: {}, b: {} }, false],
+  ['has left the name server and still responds keeps its keys', { a: {} }, true]
+] as const) {
+  it(`a master that ${what}`, async t => {
+    const { remoting, producer, brokers, settled } = await setUp(t)
+    const body = Buffer.from(JSON.stringify({ brokerAddrTable: registered }))
+    remoting.answers.set(RequestCode.GET_BROKER_CLUSTER_INFO, () => ({ body }))
+    remoting.route({ T: { a: 4 } })
+    t.mock.timers.tick(30_000)
+    await settle()
+    for (let n = 0; n < 16; n++) await settled(producer.send({ ...MESSAGE, orderingKey: `key-${n}` }))
+    assert.equal(brokers.attempts.includes('b'), keepsKeys)
+  })
+}

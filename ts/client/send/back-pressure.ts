@@ -61,6 +61,10 @@ export class BackPressure {
     return this.isFullFor('oneway')
   }
 
+  get isHalfFull(): boolean {
+    return 2 * this.#sends >= this.#maxSends || 2 * this.#bytes >= this.#maxBytes
+  }
+
   /** Of the bodies in flight, before compression. */
   get bytes(): number {
     return this.#bytes

@@ -49,6 +49,21 @@ export class Destination {
     return this.#sender.table.brokerNameOf(this.mq!)
   }
 
+  /** Whether an attempt that is cut short could only be repeated at a broker that would store it again. */
+  get needsWholeTimeout(): boolean {
+    if (!this.hasQueue || this.mq === undefined) return false
+    const { features, routes } = this.#sender.instance
+    return features.latest(routes.masterAddress(this.brokerName) ?? '')?.isOwn !== true
+  }
+
+  /** Whether it is tied to a plain master that is away, while other masters of its topic work. */
+  get isLeftBehind(): boolean {
+    const { instance, table } = this.#sender
+    if (this.mayMove || !instance.isMasterAway(this.brokerName) || instance.masters.failsOver(this.brokerName))
+      return false
+    return table.get(this.mq!.topic)?.messageQueues.some(mq => !instance.isMasterAway(table.brokerNameOf(mq))) === true
+  }
+
   /** An attempt may be stored. A broker that is not replaced when it fails would use up the timeout, so then it may still move. */
   noteArrival(): void {
     if (this.mayMove && this.#sender.instance.masters.failsOver(this.brokerName)) this.binding = 'broker'

@@ -4,6 +4,8 @@
  *
  * A send has a limited time. For a single send, that is its timeout. A send of a stream or list has
  * {@link STALL_TIMEOUTS} timeouts without progress. A send whose time ends while it waits fails with the last cause.
+ * An attempt has all the time that is left, so a single send that gets no response has none for another. A send of a
+ * stream or list also ends when an earlier one has failed.
  *
  * @packageDocumentation
  */
@@ -39,7 +41,7 @@ export type SendMode = 'promise' | 'callback' | 'oneway'
  * - `overRate`: the rate of a quota has refused it.
  * - `noQueue`: the topic has fewer queues than the route said.
  * - `ofBroker`: this broker will probably fail again, but another one may not.
- * - `permanent`: no broker would store it.
+ * - `permanent`: no broker would store it, or a quota of the next broker has refused it already.
  */
 export type FailureKind = 'unreachable' | 'temporary' | 'overRate' | 'noQueue' | 'ofBroker' | 'permanent'
 
@@ -119,10 +121,11 @@ export function configuredRetries(settings: SendSettings, mode: SendMode): numbe
 export function attemptTimeoutMs(
   settings: SendSettings,
   mode: SendMode,
+  place: { readonly needsWholeTimeout: boolean },
   limitedBefore: number,
   leftMs: number
 ): number {
   const { sendMsgMaxTimeoutPerRequest: maxMs } = settings
-  const isLimited = maxMs >= 0 && limitedBefore < configuredRetries(settings, mode)
+  const isLimited = maxMs >= 0 && limitedBefore < configuredRetries(settings, mode) && !place.needsWholeTimeout
   return isLimited ? Math.min(leftMs, Math.max(1, maxMs)) : leftMs
 }

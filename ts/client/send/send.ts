@@ -383,7 +383,7 @@ export class Send implements LineSend, AbortListener {
   }
 
   #attemptTimeoutMs(leftMs: number): number {
-    return attemptTimeoutMs(this.#sender.settings, this.mode, this.#attempts?.limited ?? 0, leftMs)
+    return attemptTimeoutMs(this.#sender.settings, this.mode, this.#place, this.#attempts?.limited ?? 0, leftMs)
   }
 
   #compress(): void {
@@ -468,7 +468,19 @@ export class Send implements LineSend, AbortListener {
   #enterFirst(mq: MessageQueue): void {
     this.serial = this.#sender.nextSerial()
     this.#stall?.end()
-    this.#enter(mq)
+    this.#place.mq = mq
+    if (this.#sender.crowdsOutOthers(this.#place, this.#plan)) this.#turnAway()
+    else this.#enter(mq)
+  }
+
+  #turnAway(): void {
+    const { backPressure, retryTimer } = this.#sender
+    const { brokerName } = this.#place
+    const what = `to topic ${this.#content.topic} cannot wait for broker ${brokerName}, which is away, beyond half of the limits`
+    this.#stage = 'room'
+    this.#watch()
+    // Not at once, or a caller that repeats it in a loop would block the event loop.
+    retryTimer.whenFired(() => this.#fail(backPressure.busy(what)))
   }
 
   #enter(mq: MessageQueue): void {

@@ -100,6 +100,11 @@ export class Sender {
     return sendMsgMaxTimeoutPerRequest >= 0 || !isShortBacklog(compressType, compressLevel, this.backPressure.bytes)
   }
 
+  /** The sends for a master that is away get only half of back-pressure's room, or they would stop all others. */
+  crowdsOutOthers(place: Destination, { bulk }: SendPlan): boolean {
+    return this.backPressure.isHalfFull && bulk === undefined && place.isLeftBehind
+  }
+
   /** The route by which a new send may choose its queue now. */
   routeOf(topic: string): TopicPublishInfo | undefined {
     return this.lines.awaitsRoute(topic) ? undefined : this.table.get(topic)
@@ -153,6 +158,7 @@ export class Sender {
     place.mq = place.first(info, plan, content)
     const address = this.instance.routes.masterAddress(place.brokerName)
     if (address === undefined || !this.#takesAsItIs(address, content)) return undefined
+    if (this.crowdsOutOthers(place, plan)) return undefined
     const { features, windows } = this.instance
     const { bulk } = plan
     if (bulk !== undefined && features.of(address) === undefined) return undefined
@@ -196,7 +202,7 @@ export class Sender {
       return this.#endOneway(outlet, plan, waiter)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
-    const requestMs = attemptTimeoutMs(this.settings, mode, 0, timeoutMs)
+    const requestMs = attemptTimeoutMs(this.settings, mode, place, 0, timeoutMs)
     const terms = { address, timeoutMs, requestMs, isBulk: plan.bulk !== undefined }
     const slot = outlet.write(terms, mq, place.mayMove, content)
     slot.follow(waiter, plan)

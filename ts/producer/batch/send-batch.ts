@@ -13,6 +13,8 @@ export interface SendBatchOptions extends SendOptions {
 
 /** `sendBatch()` failed after some of the messages were stored. `cause` is the error of the failed request. */
 export class PartialBatchError extends SendError {
+  /** Always true. That of `cause` tells whether messages that are not in `stored` may be stored too. */
+  override readonly mayBeStored?: boolean = true
   /** The results of the stored messages, in input order. */
   readonly results: readonly SendResult[]
   /** The indexes of the stored messages in the input, ascending. */

@@ -59,8 +59,7 @@ export async function sendList<Body>(
   // The groups go one after another, so those that will have to wait go last.
   const rank = ([, indexes]: [Destination, number[]]): number => {
     const brokerName = info && homeOf(list[indexes[0]!]!, info, table)
-    if (brokerName === undefined) return 0
-    return instance.isMasterSick(brokerName) || instance.routes.masterAddress(brokerName) === undefined ? 1 : 0
+    return brokerName !== undefined && instance.isMasterAway(brokerName) ? 1 : 0
   }
   const unsent = [...groups].sort((one, other) => rank(one) - rank(other)).values()
   const work = async (): Promise<void> => {
