@@ -72,11 +72,10 @@ describe('a sick master', { concurrency: true }, () => {
     })
     const client = new RemotingClient()
     t.after(() => client.close())
-    const reasons: string[] = []
-    client.setCloseHandler((_, reason) => reasons.push(reason))
-    senderOf(client, server.address, new Compressor(5)).send([entry('T', 0, Buffer.from('b'))])
+    const sent = senderOf(client, server.address, new Compressor(5)).send([entry('T', 0, Buffer.from('b'))])
+    const lost = assert.rejects(sent, /responds only on a new connection/)
     await until('it responds', () => client.invoke(server.address, requestTo('T'), { timeoutMs: 600, isPatient: true }))
-    assert.match(reasons[0]!, /responds only on a new connection/)
+    await lost
   })
 
   it('keeps its connection through a short timeout only while a send has more time', async t => {
