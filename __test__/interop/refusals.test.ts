@@ -109,21 +109,22 @@ describe("a send that Apache's broker refuses", () => {
     assert.match(error.message, /request queueId\[99\] is illegal/)
   })
 
-  it('for being busy is repeated as often as allowed, every attempt told; the others are taken', async () => {
+  it('for being busy fails at once without retries, and is otherwise repeated until it is stored', async () => {
     const topic = 'Busy'
-    await producer.send({ topic, body: 'first' })
-    const sends = Array.from({ length: 500 }, (_, i) => producer.send({ topic, body: `${i}` }))
+    await using once = await start({ retryTimesWhenSendFailed: 0 })
+    await once.send({ topic, body: 'first' })
+    const sends = Array.from({ length: 500 }, (_, i) => once.send({ topic, body: `${i}` }))
     const ends = await Promise.allSettled(sends)
     const taken = ends.filter(end => end.status === 'fulfilled')
     const refused = ends.filter(end => end.status === 'rejected')
     for (const { reason } of refused) {
       assert.ok(reason instanceof SendError, String(reason))
-      const { SYSTEM_BUSY } = ResponseCode
-      assert.deepEqual(codesOf(reason), [SYSTEM_BUSY, SYSTEM_BUSY, SYSTEM_BUSY])
-      assert.equal(reason.retryable, true)
+      assert.deepEqual(codesOf(reason), [ResponseCode.SYSTEM_BUSY])
+      assert.deepEqual([reason.retryable, reason.mayBeStored], [true, false])
     }
     assert.ok(taken.length > 0 && refused.length > 0, `${taken.length} taken, ${refused.length} refused`)
     assert.match(refused[0]!.reason.message, /\[OVERLOAD\]system busy/)
+    await Promise.all(Array.from({ length: 50 }, (_, i) => producer.send({ topic, body: `${i}` }, 60_000)))
   })
 })
 
