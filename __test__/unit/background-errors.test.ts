@@ -109,6 +109,7 @@ describe('the shared kinds of background errors', () => {
 
   it('never cover dropped one-way sends, although an outage causes them', () => {
     const instance = { report: allowAll, routes: { masterAddress: () => address } }
+    // The report reads only these fields of its sender.
     const dropped = new DroppedOneways({ instance, table: {} } as unknown as Sender)
     dropped.add(1, 'a', refused)
     assert.throws(() => dropped.flush(), UNEXPECTED)

@@ -6,7 +6,7 @@ const MAX_OUTAGES = 256
 /** For this long after it returns, a broker may not have heartbeats from all its clients. */
 const RECOVERY_MS = 5_000
 
-/** The operations that report lost one-way sends. Nothing else tells of those, so no outage stands for them. */
+/** The operations that report lost one-way sends. Nothing else reports them, so they are never suppressed. */
 export const ONEWAY_LOSS = { dropped: 'sending one-way', unread: 'shutting down the producer' }
 
 /** A period in which a peer is unreachable. */

@@ -109,8 +109,8 @@ export class TopicRouteService {
   }
 
   /**
-   * The plain masters that a route has lost although they respond. After a restart, a name server knows only the brokers
-   * that have registered since, which takes Apache's up to 30 seconds.
+   * The plain masters that a route has lost although they respond. After a restart, a name server knows only the
+   * brokers that have registered since, which takes Apache's up to 30 seconds.
    */
   #overlookedBy(found: TopicRouteData, topic: string): string[] {
     const { routes, masters, isAlive } = this.#context

@@ -164,9 +164,9 @@ export class Producer<Body = MessageBody> {
    * Sends a message, or an array of messages as one batch. The queue is the one you pass, the one a selector returns,
    * the one for the message's `liteTopic`, `orderingKey` or `priority`, or else the next in round-robin order.
    *
-   * It returns a promise, or nothing if the last argument is a callback. After a temporary failure, the send is repeated
-   * until its timeout if that can neither duplicate it nor break its key's order, and otherwise twice by default. The
-   * error of a failed send has `mayBeStored`.
+   * It returns a promise, or nothing if the last argument is a callback. After a temporary failure, the send is
+   * repeated until its timeout if that can neither duplicate it nor break its key's order, and otherwise twice by
+   * default. The error of a failed send has `mayBeStored`.
    *
    * A single function after the message is a callback, unless it has three parameters or its source clearly selects a
    * queue. Even with three parameters it is a callback if it is `async`, returns nothing, or names the first one `err` or

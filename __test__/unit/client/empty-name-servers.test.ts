@@ -12,6 +12,7 @@ function setUp() {
     if (address === 'down') throw new Error('refused')
     return { code: 0, body: Buffer.from(JSON.stringify({ brokerAddrTable: address === 'good' ? { a: {} } : {} })) }
   }
+  // The class calls only `invoke`.
   return { asked, servers: new EmptyNameServers({ invoke } as unknown as Remoting) }
 }
 

@@ -75,7 +75,7 @@ export class FailedAttempts {
     return this.#all.some(attempt => attempt.brokerName === brokerName)
   }
 
-  /** A broker that could be reached gets its second attempt at once, because a reset or a refusal is often the only one. */
+  /** A reachable broker gets its second attempt at once, because a reset or a refusal often does not recur. */
   needsPauseAt(brokerName: string): boolean {
     const last = this.#last
     if (brokerName !== last.brokerName) return this.hasTried(brokerName)
