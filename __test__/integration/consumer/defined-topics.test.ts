@@ -207,7 +207,7 @@ describe('a defined topic', () => {
   it('is filtered by the broker only if the subscription asks for some tags', async () => {
     const [Some, Listed, All] = [await filled('Some'), await filled('Listed'), await filled('All')]
     await using admin = new Admin({ namesrvAddr })
-    await using consumer = new PushConsumer(member('partial'))
+    await using consumer = new PushConsumer({ ...member('partial'), onError: allow(UNREADABLE_BODY) })
     consumer.subscribe(Some, { cancelled() {} }, { partial: true })
     consumer.subscribe(Listed, ['paid', 'cancelled'], () => undefined)
     consumer.subscribe(All, { paid() {}, cancelled() {} })
