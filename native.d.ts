@@ -31,6 +31,8 @@ export declare class NativeChannels {
   constructor(options: NativeChannelOptions, wake: () => void)
   /** The `host:port` through which new connections go, with the option `tunnel`. */
   setTunnelEntries(addresses: Array<string>): void
+  /** What is submitted for these addresses from now on names the language `OTHER` instead of `NODE_JS`. */
+  setForeignServers(addresses: Array<string>): void
   /** Signs what is submitted from now on for another user, or the same with another key. */
   setCredentials(credentials: NativeCredentials): void
   /** Uses these certificates for new connections. If it throws, the previous ones stay in use. */

@@ -13,7 +13,7 @@ use napi::{Error, Result, Status};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_codec::message::sends::Entries;
-use rocketmq_codec::{SerializeType, Signer};
+use rocketmq_codec::{SerializeType, Signer, language_code};
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
     Channel, ChannelOptions, Channels, Limits, Submission, Subqueue, Terms, TlsClient, TlsClientOptions, TunnelEntries,
@@ -96,14 +96,16 @@ impl NativeChannels {
         injection_point("constructor");
         let (loops, clock) = IO.get(1)?;
         let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
+        let signer = options.credentials.as_ref().map(signer);
         let handler = Arc::new(Handler {
             completions: Mutex::default(),
             channels: Mutex::default(),
             wake: Mutex::new(Some(wake)),
             awake: AtomicBool::new(false),
             panic: OnceLock::new(),
-            encoding: Mutex::new(Encoding { serialize_type, signer: options.credentials.as_ref().map(signer) }),
+            encoding: Mutex::new(Encoding { serialize_type, signer, language: language_code::NODE_JS }),
             name_servers: Mutex::default(),
+            foreign_servers: Mutex::default(),
         });
         let limits = Limits { max_frame_bytes: options.max_frame_bytes as usize, ..Limits::default() };
         let tls = options.tls.as_ref().map(|tls| TlsClient::new(tls_options(tls)));
@@ -131,6 +133,12 @@ impl NativeChannels {
         if let Some(tunnel) = &self.tunnel {
             tunnel.set(addresses);
         }
+    }
+
+    /// What is submitted for these addresses from now on names the language `OTHER` instead of `NODE_JS`.
+    #[napi(catch_unwind)]
+    pub fn set_foreign_servers(&self, addresses: Vec<String>) {
+        *self.handler.foreign_servers.lock() = addresses.into_iter().collect();
     }
 
     /// Signs what is submitted from now on for another user, or the same with another key.
@@ -210,8 +218,8 @@ impl NativeChannels {
         let terms = Terms { timeout, is_patient, key: Some(token), ..in_subqueue_of(template) };
         let (channel, template) = (self.channel_at(channel)?, self.template_at(template)?);
         let entries = Entries::submitted(bytes).map_err(|error| invalid(&error))?;
-        let request =
-            self.handler.request(token, Kind::Batch(Batch::new(Arc::clone(&template), entries.len(), may_share)));
+        let batch = Batch::new(Arc::clone(&template), entries.len(), may_share);
+        let request = self.handler.request(channel.address(), token, Kind::Batch(batch));
         if !entries.needs_compression() {
             channel.submit(|submission| submission.add(request, terms, bytes));
             return Ok(());
@@ -232,23 +240,26 @@ impl NativeChannels {
     pub fn probe(&self, channel: u32, template: u32, token: u32, timeout_ms: u32) -> Result<()> {
         let timeout = Some(Duration::from_millis(timeout_ms.into()));
         let terms = Terms { timeout, is_patient: true, is_probe: true, ..in_subqueue_of(template) };
-        self.channel_at(channel)?
-            .submit(|submission| submission.add(self.handler.request(token, Kind::Probe), terms, &[]));
+        let channel = self.channel_at(channel)?;
+        let request = self.handler.request(channel.address(), token, Kind::Probe);
+        channel.submit(|submission| submission.add(request, terms, &[]));
         Ok(())
     }
 
     /// Sends the entries of a batch one-way. Returns true if the socket has taken them, and otherwise a completion follows.
     #[napi(catch_unwind)]
     pub fn send_oneway(&self, channel: u32, template: u32, bytes: &[u8], token: u32) -> Result<bool> {
-        let request = self.handler.request(token, Kind::OnewayBatch(self.template_at(template)?));
-        Ok(self.channel_at(channel)?.submit_oneway(request, in_subqueue_of(template), bytes))
+        let channel = self.channel_at(channel)?;
+        let request = self.handler.request(channel.address(), token, Kind::OnewayBatch(self.template_at(template)?));
+        Ok(channel.submit_oneway(request, in_subqueue_of(template), bytes))
     }
 
     /// As [`send_oneway`](Self::send_oneway), for the one request that `record` describes.
     #[napi(catch_unwind)]
     pub fn submit_oneway(&self, channel: u32, record: &[u8]) -> Result<bool> {
         let Envelope { token, terms, bytes, .. } = Envelope::first_of(record)?;
-        Ok(self.channel_at(channel)?.submit_oneway(self.handler.request(token, Kind::Record), terms, bytes))
+        let channel = self.channel_at(channel)?;
+        Ok(channel.submit_oneway(self.handler.request(channel.address(), token, Kind::Record), terms, bytes))
     }
 
     /// Sends what the first `used` bytes of `records` describe, in one write as a rule.
@@ -314,7 +325,7 @@ impl NativeChannels {
             if is_for_name_server {
                 self.handler.name_servers.lock().insert(address.to_owned());
             }
-            submission.add(self.handler.request(token, Kind::Record), terms, bytes);
+            submission.add(self.handler.request(address, token, Kind::Record), terms, bytes);
             records = &records[bytes.len()..];
         }
         Ok(())

@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use rocketmq_codec::header::{SendMessageResponseHeader, SendMessagesRequestHeader};
 use rocketmq_codec::message::sends::{ENTRY_FIELD, Entries, Entry, ID_PREFIX_FIELD, Stored};
 use rocketmq_codec::{
-    Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, Waits, language_code,
-    request_code, response_code,
+    Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, Waits, request_code,
+    response_code,
 };
 use rocketmq_remoting::ChannelBinding;
 
@@ -35,6 +35,7 @@ pub struct Framer<'a> {
     common: SendMessagesRequestHeader<'a>,
     namespace: Option<&'a str>,
     serialize_type: SerializeType,
+    language: u8,
     signer: Option<&'a Signer>,
     /// With one, the user is proved for that TLS session, and the frames are not signed.
     binding: Option<ChannelBinding>,
@@ -46,6 +47,7 @@ impl<'a> Framer<'a> {
         template: &'a NativeSendTemplate,
         timeout: Option<Duration>,
         serialize_type: SerializeType,
+        language: u8,
         signer: Option<&'a Signer>,
     ) -> Self {
         let common = SendMessagesRequestHeader {
@@ -57,7 +59,7 @@ impl<'a> Framer<'a> {
             timeout: timeout.filter(|timeout| *timeout < AMPLE_TIMEOUT).map(|timeout| timeout.as_millis() as i64),
             producer_id: timeout.map(|_| template.producer_id.as_str().into()),
         };
-        Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, signer, binding: None }
+        Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, language, signer, binding: None }
     }
 
     /// For a frame that can only leave on the connection with this binding. Not for one-way sends: a replica forwards
@@ -95,7 +97,7 @@ impl<'a> Framer<'a> {
     }
 
     fn begin<'o>(&'o self, out: &'o mut Vec<u8>, head: Head<'static>, header: &impl EncodeHeader) -> FrameWriter<'o> {
-        let mut frame = FrameWriter::begin(out, self.serialize_type, Head { language: language_code::NODE_JS, ..head });
+        let mut frame = FrameWriter::begin(out, self.serialize_type, Head { language: self.language, ..head });
         match (self.signer, &self.binding) {
             (Some(signer), Some(binding)) => signer.write_proof(&mut frame, binding.as_bytes()),
             (Some(signer), None) => frame.sign_with(signer),

@@ -25,7 +25,8 @@ pub struct Template {
 
 impl Template {
     fn framer<'a>(&'a self, encoding: &'a Encoding, frames: &Frames<'_, Handler>) -> Framer<'a> {
-        Framer::new(&self.fields, frames.time_left(), encoding.serialize_type, encoding.signer.as_deref())
+        let Encoding { serialize_type, language, signer } = encoding;
+        Framer::new(&self.fields, frames.time_left(), *serialize_type, *language, signer.as_deref())
     }
 
     pub fn frame_oneways(

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use napi::Status;
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use parking_lot::Mutex;
-use rocketmq_codec::{Command, FrameError};
+use rocketmq_codec::{Command, FrameError, language_code};
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_remoting::{Channel, ChannelHandler, Connection, Failure, Frames};
 
@@ -71,11 +71,21 @@ pub struct Handler {
     pub encoding: Mutex<Encoding>,
     /// The addresses that have got a name server's request.
     pub name_servers: Mutex<HashSet<String>>,
+    /// The addresses whose servers may not know the language of `encoding`.
+    pub foreign_servers: Mutex<HashSet<String>>,
 }
 
 impl Handler {
-    pub fn request(&self, token: u32, kind: Kind) -> Request {
-        Request { token, encoding: self.encoding.lock().clone(), kind }
+    pub fn request(&self, address: &str, token: u32, kind: Kind) -> Request {
+        Request { token, encoding: self.encoding_for(address), kind }
+    }
+
+    fn encoding_for(&self, address: &str) -> Encoding {
+        let encoding = self.encoding.lock().clone();
+        if self.foreign_servers.lock().contains(address) {
+            return Encoding { language: language_code::OTHER, ..encoding };
+        }
+        encoding
     }
 
     /// Fails an entry of a queued request, or all with [`NONE`]. Returns whether nothing of it is left.
@@ -128,7 +138,7 @@ impl ChannelHandler for Handler {
     }
 
     fn probe(&self, address: &str, out: &mut Vec<u8>, opaque: i32) -> Result<(), FrameError> {
-        let encoding = self.encoding.lock().clone();
+        let encoding = self.encoding_for(address);
         if self.name_servers.lock().contains(address) {
             return encoding.name_server_probe(out, opaque);
         }
