@@ -543,6 +543,7 @@ export class ClientInstance {
       producerGroups: () => [...this.#producers.keys()],
       consumers: () => [...this.#consumers.values()].flatMap(consumer => consumer.consumerData() ?? []),
       waitOptions: () => this.waitOptions(),
+      isForeign: address => this.remoting.isForeign(address),
       isRunning: () => this.#state === ServiceState.RUNNING,
       emit: event => this.emit(event),
       reconnected: () => {

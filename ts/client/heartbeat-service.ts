@@ -34,6 +34,8 @@ export interface HeartbeatContext {
   /** Groups of consumers. */
   consumers(): readonly ConsumerData[]
   waitOptions(): WaitOptions
+  /** See `RemotingClient#isForeign`. */
+  isForeign(address: string): boolean
   /**
    * False before the start and after the shutdown: no heartbeat is sent then except by {@link HeartbeatService.toAll}.
    */
@@ -154,7 +156,7 @@ export class HeartbeatService {
   }
 
   async #to(address: string): Promise<boolean> {
-    const { clientId, brokerApi, v2, emit, report, isRunning } = this.#context
+    const { clientId, brokerApi, v2, emit, report, isForeign, isRunning } = this.#context
     const consumers = this.#context.consumers()
     const groups = this.#context.producerGroups()
     // Subscription versions are not part of the fingerprint, but brokers must receive them.
@@ -164,9 +166,15 @@ export class HeartbeatService {
       heartbeatFingerprint: v2 ? fingerprintOf(groups, consumers) : 0,
       withoutSub: known
     })
+    const wasForeign = isForeign(address)
     try {
       const response = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
       this.#context.features.note(address, response.features)
+      if (!wasForeign && isForeign(address)) {
+        // The broker is older than its name server. It keeps the language that it could not read until the client leaves.
+        await this.#unregister(address)
+        return await this.#to(address)
+      }
       if (v2 && response.subChanged) this.#known.delete(address)
       else if (v2 && response.supportsV2) this.#known.set(address, content)
       if (!this.#connected.has(address)) {
@@ -181,8 +189,16 @@ export class HeartbeatService {
   }
 
   async #leave(address: string): Promise<void> {
-    const { clientId, brokerApi, consumers, producerGroups, waitOptions, isRunning } = this.#context
     this.#connected.delete(address)
+    await this.#unregister(address)
+    if (!this.#context.isRunning() || !this.#wanted().includes(address)) return
+    // It is in use again, and may have handled the new heartbeat before these requests.
+    this.#known.delete(address)
+    await this.promoted(address)
+  }
+
+  async #unregister(address: string): Promise<void> {
+    const { clientId, brokerApi, consumers, producerGroups, waitOptions } = this.#context
     this.#known.delete(address)
     const groups = [
       ...consumers().map(({ groupName }) => ({ consumerGroup: groupName })),
@@ -190,10 +206,6 @@ export class HeartbeatService {
     ]
     // An unreachable broker notices when the connection closes.
     await Promise.allSettled(groups.map(group => brokerApi.unregisterClient(address, clientId, group, waitOptions())))
-    if (!isRunning() || !this.#wanted().includes(address)) return
-    // It is in use again, and may have handled the new heartbeat before these requests.
-    this.#known.delete(address)
-    await this.promoted(address)
   }
 
   #reconnectLater(address: string, tries: number): void {

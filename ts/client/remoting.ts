@@ -8,6 +8,7 @@ export type Remoting = Pick<
   | 'withdraw'
   | 'request'
   | 'hasHooks'
+  | 'isForeign'
   | 'sendTemplate'
   | 'flushSoon'
   | 'send'

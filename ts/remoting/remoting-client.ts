@@ -13,6 +13,7 @@ import type { ErrorReporter } from '../diagnostics.js'
 import type { Compressor } from '../message/compressor.js'
 import { NativeChannels } from '../native.js'
 import { type CompletionSink, type Failure, CompletionReader, FailureKind } from './completion-reader.js'
+import { ForeignServers } from './foreign-servers.js'
 import { retryAfterGoAway } from './go-away.js'
 import { OnewayProbes, PROBE_TIMEOUT_MS, PROBE_WAITER } from './oneway-probes.js'
 import { PendingPromise } from './pending-promise.js'
@@ -128,6 +129,7 @@ export class RemotingClient {
   /** Kept to set them again after a panic. */
   #tunnelEntries: string[] = []
   readonly #tunnelAdvice: TunnelAdvice | undefined
+  readonly #foreignServers = new ForeignServers()
 
   constructor(options: RemotingClientOptions = {}) {
     const { tls, credentials, rpcHooks, namespaceV2 } = options
@@ -162,6 +164,11 @@ export class RemotingClient {
   /** Whether hooks have to see each request. Sends then go by {@link request}, and not in batches. */
   get hasHooks(): boolean {
     return this.#hooks !== undefined
+  }
+
+  /** Whether requests to this address name another language than ours. See {@link ForeignServers}. */
+  isForeign(address: string): boolean {
+    return this.#foreignServers.has(address)
   }
 
   /** With the option `tunnel`: the addresses through which new connections go. */
@@ -292,6 +299,7 @@ export class RemotingClient {
     this.#tunnelAdvice?.requested(address, code)
     const response = await pending.promise
     this.#tunnelAdvice?.reached(address)
+    if (this.#foreignServers.note(address, code, response.version)) this.#updateLanguages()
     return response
   }
 
@@ -399,7 +407,12 @@ export class RemotingClient {
     const opened = new Channel(address, this.#native.channel(address))
     this.#channels.set(address, opened)
     this.#byIndex[opened.index] = opened
+    if (this.isForeign(address)) this.#updateLanguages()
     return opened
+  }
+
+  #updateLanguages(): void {
+    this.#native.setForeignServers([...this.#channels.keys()].filter(address => this.isForeign(address)))
   }
 
   /** The channel, after the sends that were collected for it have been submitted. */
@@ -571,6 +584,7 @@ export class RemotingClient {
       this.#native = this.#openNative()
       this.#hasPanicked = false
       this.#native.setTunnelEntries(this.#tunnelEntries)
+      this.#updateLanguages()
       // In the same order, so that they keep their numbers.
       this.#templates.forEach(([fields, compressor]) => this.sendTemplate(fields, compressor))
       for (const { address, writer } of this.#byIndex) {

@@ -1,7 +1,21 @@
-/** Ordinal of V5_0_0_SNAPSHOT (`common/MQVersion.java`). */
-const FIRST_5X = 412
+/** What the version in a response header tells. This package's servers send that of 5.5.0, and Apache's proxy 0. */
 
-/** Whether the version in a response header is that of a server before 5.0. Apache's proxy, which is newer, sends 0. */
+// The ordinals of these releases' snapshots in `common/MQVersion.java`.
+const FIRST_5X = 412
+const FIRST_5_3_2 = 476
+const FIRST_5_5_0 = 512
+
+/** Whether it is that of a server before 5.0, which no proxy is. */
 export function isBefore5(version: number): boolean {
   return version > 0 && version < FIRST_5X
+}
+
+/** Whether the server is certain to know the language `NODE_JS` (`remoting/protocol/LanguageCode.java`). */
+export function knowsNodeJs(version: number): boolean {
+  return version >= FIRST_5_3_2
+}
+
+/** Whether the broker knows the field `suspend` (`remoting/protocol/header/ChangeInvisibleTimeRequestHeader.java`). */
+export function knowsSuspend(version: number): boolean {
+  return version >= FIRST_5_5_0
 }

@@ -252,6 +252,10 @@ export class FakeRemoting implements Remoting {
     this.requestHandler = handler
   }
 
+  isForeign(): boolean {
+    return false
+  }
+
   setTunnelEntries(): void {}
 
   setCloseHandler(handler: (address: string, reason: string) => void): void {

@@ -94,13 +94,16 @@ export class FakeCluster {
   readonly servers: FakeServer[] = []
   /** All requests, in order. */
   readonly requests: NativeFrame[] = []
+  /** The version in the name server's routes; by default the client's own. */
+  nameServerVersion: number | undefined
   #nameServer: FakeServer | undefined
 
   static async start(...brokers: string[]): Promise<FakeCluster> {
     const cluster = new FakeCluster()
     cluster.#nameServer = await cluster.#serve((request, socket) => {
-      if (request.code === RequestCode.GET_ROUTEINFO_BY_TOPIC) socket.write(reply(request, { body: cluster.#route() }))
-      else socket.write(reply(request))
+      const version = cluster.nameServerVersion ?? request.version
+      const isRoute = request.code === RequestCode.GET_ROUTEINFO_BY_TOPIC
+      socket.write(reply(request, isRoute ? { version, body: cluster.#route() } : {}))
     })
     for (const broker of brokers) await cluster.addBroker(broker)
     return cluster

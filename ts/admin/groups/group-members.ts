@@ -9,7 +9,7 @@ export interface ClientConnection {
   readonly clientId: string
   /** `ip:port` */
   readonly clientAddr: string
-  /** Such as `JAVA` or `NODE_JS`. */
+  /** Such as `JAVA` or `NODE_JS`. This package's clients are `OTHER` on Apache's servers up to 5.3.1. */
   readonly language: string
   /** The protocol version, in Apache's numbering. */
   readonly version: number
