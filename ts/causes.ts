@@ -86,6 +86,15 @@ export function isCommitIgnored(remark: string | undefined): boolean {
   return remark === 'Offset has been previously reset'
 }
 
+/**
+ * Whether Apache's proxy has refused a pop, which it reads as a pull (`proxy/remoting/activity/PullMessageActivity.java`).
+ * A JVM may leave out the text of the `NullPointerException`, but the proxy adds its region to every response.
+ */
+export function isPopReadAsPull({ responseCode, remark, fields }: Omit<Refusal, 'requestCode'>): boolean {
+  if (responseCode !== SYSTEM_ERROR) return false
+  return remark === '' ? 'MSG_REGION' in fields : remark.includes('PullMessageRequestHeader')
+}
+
 /** Why access was refused. */
 export type Denial =
   | { readonly cause: 'unsigned' | 'wrongSignature' | 'unknownUser' | 'disabledUser' | 'noPermission' }

@@ -432,7 +432,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   /**
    * Starts no further listener call until {@link resume}, and stops fetching. Running calls go on. In pull mode the
    * member keeps its queues and its buffered messages. In POP mode it hands its waiting messages back, which uses no
-   * attempt.
+   * attempt. On Apache's broker before 5.5 that would use one, so it keeps them.
    *
    * It can be called in any state, so a consumer can start paused.
    *

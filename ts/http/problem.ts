@@ -89,7 +89,9 @@ export function problemOf(error: unknown, subject: string): Problem {
   if (error instanceof BrokerError) return refusalOf(error, subject)
   if (error instanceof BusyError) return problem('busy', `too many requests for ${subject} are in flight; try again`)
   if (error instanceof NotSupportedError) {
-    const examples = "Apache's broker has no Idempotency-Key, and before 5.0 no timers and no receiving over HTTP"
+    const examples =
+      "Apache's broker has no Idempotency-Key, and before 5.0 no timers and no receiving over HTTP. " +
+      "Apache's proxy has no receiving either, so connect the gateway to the name server behind it"
     return problem('not-supported', `the broker of ${subject} lacks a feature that the request needs. ${examples}`)
   }
   if (!(error instanceof RocketMQError)) return problem('internal', "the gateway's log has the cause")

@@ -69,10 +69,10 @@ export class ConsumeConcurrentlyService
     return free
   }
 
-  /** Removes and returns the messages that arrived before this time and have not started. */
-  withdraw(beforeMs: number): MessageExt[] {
+  /** Removes and returns the messages of the stale queues that have not started. */
+  withdraw(isStaleQueue: (queue: HeldMessages) => boolean): MessageExt[] {
     const waiting = [...this.heldBack, ...this.#waiting.toArray()]
-    const isStale = ({ processQueue }: Pulled): boolean => processQueue.heldSinceMs < beforeMs
+    const isStale = ({ processQueue }: Pulled): boolean => isStaleQueue(processQueue)
     if (!waiting.some(isStale)) return []
     this.heldBack = this.heldBack.filter(pulled => !isStale(pulled))
     this.#waiting.replace(this.#waiting.toArray().filter(pulled => !isStale(pulled)))

@@ -25,7 +25,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
       waitMs: Infinity
     }),
     take: (messages, queue) => service.take(messages, queue),
-    withdraw: beforeMs => service.withdraw(beforeMs)
+    withdraw: isStale => service.withdraw(isStale)
   }
   return {
     consumeType: 'CONSUME_POP',

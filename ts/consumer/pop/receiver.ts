@@ -51,8 +51,8 @@ export interface PopSink {
   readonly renews: boolean
   demand(): Demand
   take(messages: readonly MessageExt[], queue: HeldMessages): void
-  /** Removes and returns the messages that arrived before this time and for which no call is waiting. */
-  withdraw(beforeMs: number): MessageExt[]
+  /** Removes and returns the messages of the stale queues for which no call is waiting. */
+  withdraw(isStale: (queue: HeldMessages) => boolean): MessageExt[]
   /** Called when every subscribed topic fails on every broker. */
   failed?(error: Error): void
 }
@@ -87,7 +87,7 @@ export class PopReceiver implements Popping {
   /** How many messages are inflated, and have not reached the sink yet. */
   #delivering = 0
   /** The responses for which the sink had no room, oldest first. */
-  readonly #compressed: CompressedArrival[] = []
+  #compressed: CompressedArrival[] = []
   /** The source that is served first. It rotates, so that one backlog does not starve the others. */
   #turn = 0
   /** Whether the last poll compared offers. No response ends the wait for a silent broker, so each tick polls again. */
@@ -181,12 +181,25 @@ export class PopReceiver implements Popping {
     for (const source of sources) if (source.isHeld) this.#request(source, 0, 0, this.#sink.demand())
   }
 
+  /** Hands back the messages that arrived before this time and that the application has not got, unless they are kept. */
+  releaseWaiting(beforeMs: number): void {
+    const stale = this.#compressed.filter(
+      ({ source, arrivedMs }) => arrivedMs < beforeMs && !this.#keeps(source.subscription.topic, source.brokerName)
+    )
+    this.#compressed = this.#compressed.filter(arrival => !stale.includes(arrival))
+    const withdrawn = this.#sink.withdraw(
+      ({ messageQueue, heldSinceMs }) =>
+        heldSinceMs < beforeMs && !this.#keeps(messageQueue.topic, messageQueue.brokerName)
+    )
+    this.leases.release([...stale.flatMap(({ grouped }) => messagesIn(grouped)), ...withdrawn])
+  }
+
   stop(): void {
     this.#state = 'stopping'
     this.cancel()
     this.#sources.stop()
     for (const source of this.#sources.all) this.#endPause(source)
-    this.#releaseWaiting(Infinity)
+    this.releaseWaiting(Infinity)
   }
 
   flush(): Promise<void> {
@@ -211,7 +224,7 @@ export class PopReceiver implements Popping {
   #tick(): void {
     // While all workers are busy, messages from a long poll would wait here and use up the group's limits.
     if (this.#member.suspended || (this.#sink.renews && this.#sink.demand().count <= 0)) this.cancel()
-    this.#releaseWaiting(timers.now() - MAX_WAIT_MS)
+    this.releaseWaiting(timers.now() - MAX_WAIT_MS)
     this.leases.renew()
     if (this.#wasContested) this.wake()
     for (const { subscription } of this.#sources.all) this.#member.stats(subscription.topic).sample(timers.now())
@@ -296,6 +309,7 @@ export class PopReceiver implements Popping {
         if (response.gaps !== undefined) reportGaps(this.#member, brokerName, subscription.topic, response.gaps)
         source.error = undefined
         source.isReady = true
+        source.countsReleases = response.countsReleases
         // The group has offsets now, so a queue without one is new.
         source.fromFirstOffset = true
         const { hasMore, restPriority } = response
@@ -375,18 +389,24 @@ export class PopReceiver implements Popping {
     await this.#deliver({ ...waiting, grouped })
   }
 
-  /** Hands back the messages that arrived before this time, and that the application has not got. */
-  #releaseWaiting(beforeMs: number): void {
-    const stale = this.#compressed.filter(({ arrivedMs }) => arrivedMs < beforeMs)
-    this.#compressed.splice(0, stale.length)
-    this.leases.release([...stale.flatMap(({ grouped }) => messagesIn(grouped)), ...this.#sink.withdraw(beforeMs)])
+  /**
+   * Whether messages that the application cannot take now wait here for it. Handing them back would use an attempt, so
+   * one could become a dead letter without having run.
+   */
+  #keeps(topic: string, brokerName: string): boolean {
+    if (this.#state !== 'running') return false
+    return this.#sources.all.some(
+      source => source.countsReleases && source.brokerName === brokerName && source.subscription.topic === topic
+    )
   }
 
   async #deliver({ source, grouped, count, arrivedMs }: Arrival): Promise<void> {
     const { subscription, brokerName } = source
     const member = this.#member
     const isWanted = (): boolean =>
-      this.#state === 'running' && !member.suspended && member.subscriptions.current.has(subscription.topic)
+      this.#state === 'running' &&
+      member.subscriptions.current.has(subscription.topic) &&
+      (!member.suspended || this.#keeps(subscription.topic, brokerName))
     const admitted = new Map<PoppedMessages, readonly MessageExt[]>()
     this.#delivering += count
     try {

@@ -105,11 +105,11 @@ export class Receives implements Arrivals, PopSink {
     void this.#serve()
   }
 
-  withdraw(beforeMs: number): MessageExt[] {
+  withdraw(isStale: (queue: HeldMessages) => boolean): MessageExt[] {
     // Only a busy event loop has kept the messages from these calls, which might otherwise return none.
     if (this.#waiters.size > 0) return []
-    const stale = this.#buffered.filter(({ queue }) => queue.heldSinceMs < beforeMs)
-    this.#buffered = this.#buffered.filter(({ queue }) => queue.heldSinceMs >= beforeMs)
+    const stale = this.#buffered.filter(({ queue }) => isStale(queue))
+    this.#buffered = this.#buffered.filter(({ queue }) => !isStale(queue))
     return stale.map(({ message }) => message)
   }
 
@@ -137,7 +137,7 @@ export class Receives implements Arrivals, PopSink {
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     for (const waiter of this.#waiters) this.#remove(waiter).resolve([])
     // These were kept for the calls above, and would stay hidden until the loops have finished.
-    this.receiver.leases.release(this.withdraw(Infinity))
+    this.receiver.leases.release(this.withdraw(() => true))
     return endsWithin(deadlineMs, this.#loopsFinished([]), signal)
   }
 

@@ -1,3 +1,4 @@
+import { isPopReadAsPull } from '../../causes.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { patient } from '../../client/patient.js'
@@ -7,6 +8,7 @@ import { encodeFailure } from '../../message/failure.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
+import { knowsSuspend } from '../../remoting/version.js'
 
 /** The most messages that a broker returns for one request. */
 export const MAX_POP_MESSAGES = 32
@@ -35,7 +37,7 @@ export interface PopCheckpoint {
 /** A new invisible time for one message. */
 export interface Change {
   readonly invisibleTimeMs: number
-  /** Whether the next delivery does not count as an attempt. */
+  /** Whether the next delivery does not count as an attempt. Apache's broker ignores this before 5.5. */
   readonly suspend?: boolean
   /** For a lite topic: how many attempts the message has used in all. Brokers that ignore this go by `suspend`. */
   readonly usedAttempts?: number
@@ -77,6 +79,8 @@ export interface PopResponse {
   readonly restPriority: number | undefined
   /** See `reportGaps`. */
   readonly gaps?: string | undefined
+  /** Whether a message that is handed back to this broker loses an attempt. */
+  readonly countsReleases: boolean
 }
 
 /**
@@ -136,7 +140,8 @@ export class PopRequests {
     const rest = {
       hasMore: Number(restNum) > 0,
       restPriority: Number(restPriority) >= 0 ? Number(restPriority) : undefined,
-      gaps
+      gaps,
+      countsReleases: !knowsSuspend(response.version)
     }
     switch (response.code) {
       case ResponseCode.SUCCESS:
@@ -156,6 +161,13 @@ export class PopRequests {
         )
       default: {
         const error = new BrokerError(response.code, response.remark, address, code, response.extFields)
+        if (isPopReadAsPull({ responseCode: response.code, remark: error.remark, fields: response.extFields })) {
+          throw new NotSupportedError(
+            `cannot pop topic ${subscription.topic} from broker ${brokerName}: ${address} is the remoting port of Apache's ` +
+              'proxy, which has no POP; connect to the name server behind it, or use a PushConsumer in PULL mode',
+            { cause: error }
+          )
+        }
         // A quota has refused the pop, which has already waited on the broker. So the next pop can follow at once.
         if (isOverRate(error)) return { records: Buffer.alloc(0), checkpoints: [], ...rest }
         throw error

@@ -31,6 +31,8 @@ export class Source {
   /** When the requests in flight that the broker may not hold were sent, oldest first. */
   readonly sentMs: number[] = []
   inFlight = 0
+  /** See `PopResponse.countsReleases`. */
+  countsReleases = false
   /** How many of the requests in flight are for zero messages. */
   probes = 0
   /** Whether the broker may hold a request that this member has not cancelled. */

@@ -39,7 +39,7 @@ export interface Delivered {
   readonly delivery: Delivery
 }
 
-/** The next poll may go to another gateway, so nothing is kept for it. */
+/** The next poll may go to another gateway, so only what would otherwise lose an attempt is kept for it. */
 class Polls extends Receives {
   readonly #member: GroupMember
   #waiting = 0
@@ -81,7 +81,7 @@ class Polls extends Receives {
   }
 
   #handBackSurplus(): void {
-    if (this.#waiting === 0) this.receiver.leases.release(this.withdraw(Infinity))
+    if (this.#waiting === 0) this.receiver.releaseWaiting(Infinity)
   }
 }
 

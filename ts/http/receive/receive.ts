@@ -116,7 +116,7 @@ function thoseThatFit(place: Place, received: readonly Delivered[]): string[] {
   return texts
 }
 
-/** It costs them no attempt. Never rejects. */
+/** It costs them no attempt, except on Apache's broker before 5.5. Never rejects. */
 async function handBack(call: Call, brokers: Brokers, place: Place, unsent: readonly Delivered[]): Promise<void> {
   if (unsent.length === 0) return
   const settlement = new Settlement(brokers, place)
