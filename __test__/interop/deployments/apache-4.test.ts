@@ -12,6 +12,7 @@ import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-se
 import { version4ClassPath } from '../helpers/java-peer.js'
 import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { itRefusesPop } from './jobs.js'
 import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
 import { consumerGuarantees } from '../../support/checks/consumer-guarantees.js'
 
@@ -44,6 +45,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
   })
 
   itSendsAndConsumes('Old', () => at)
+  itRefusesPop('Old', () => at, /does not support POP.*upgrade it to RocketMQ 5/)
   describe('consumers', () => consumerGuarantees(() => at))
 
   it('refuses every kind of timer, and stores nothing', async () => {

@@ -1,21 +1,26 @@
 /** Our clients on one Apache 5.5 cluster: a master and a slave with ACL 2.0, and a proxy in front of them. */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, MessageQueue, NotSupportedError } from '../../../ts/index.js'
 import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { itManagesAccess } from '../../support/checks/access-commands.js'
 import { Cli, cli } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
-import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
-import { freePort } from '../../support/ports.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
-import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
-import { PEER_JVM_FLAGS, proxyClassPath } from '../helpers/java-peer.js'
+import { ApacheBroker, ApacheNameServer, ApacheProxy } from '../helpers/apache-server.js'
+import { proxyClassPath } from '../helpers/java-peer.js'
 import { tlsFlags } from '../helpers/secured-flags.js'
-import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
+import { itRefusesPop, itRunsJobs } from './jobs.js'
+import {
+  type Deployment,
+  PATIENT,
+  QUICK_BROKER,
+  createTopic,
+  itDeliversTimers,
+  itSendsAndConsumes
+} from './messaging.js'
 
 allowInFile(OUTAGE, ACCESS_DENIED)
 
@@ -33,33 +38,12 @@ const BROKER = {
   innerClientAuthenticationCredentials: JSON.stringify(ROOT)
 }
 
-async function launchProxy(home: string, namesrvAddr: string, port: number): Promise<OwnedProcess> {
-  const config = join(home, 'proxy.json')
-  writeFileSync(
-    config,
-    JSON.stringify({
-      namesrvAddr,
-      rocketMQClusterName: 'DefaultCluster',
-      localServeAddr: '127.0.0.1',
-      remotingListenPort: port,
-      enableAclRpcHookForClusterMode: true,
-      innerClientAuthenticationCredentials: JSON.stringify(ROOT),
-      transactionHeartbeatPeriodSecond: 1,
-      topicRouteServiceCacheRefreshSeconds: 1
-    })
-  )
-  const flags = [`-Duser.home=${home}`, `-Dcom.rocketmq.proxy.configPath=${config}`, ...SMALL_HEAP, ...PEER_JVM_FLAGS]
-  return new OwnedProcess('java', [...flags, '-cp', await proxyClassPath(), 'PeerServer', 'RemotingProxy'], {
-    env: { ...process.env, ROCKETMQ_HOME: home }
-  })
-}
-
 describe('an Apache 5.5 cluster', () => {
   const home = new TemporaryDirectory()
   let nameServer: ApacheNameServer
   let master: ApacheBroker
   let slave: ApacheBroker
-  let proxy: OwnedProcess
+  let proxy: ApacheProxy
   let admin: Admin
   let direct: Deployment
   let proxied: Deployment
@@ -74,8 +58,11 @@ describe('an Apache 5.5 cluster', () => {
       nameServerPort,
       properties: { ...BROKER, brokerId: 1, brokerRole: 'SLAVE' }
     })
-    const proxyPort = await freePort()
-    proxy = await launchProxy(home.path, nameServer.address, proxyPort)
+    proxy = await ApacheProxy.start({
+      nameServerAddress: nameServer.address,
+      classPath: await proxyClassPath(),
+      settings: { enableAclRpcHookForClusterMode: true, innerClientAuthenticationCredentials: JSON.stringify(ROOT) }
+    })
     admin = new Admin({ ...PATIENT, namesrvAddr: nameServer.address, credentials: ROOT })
     await admin.start()
     await until('the slave is registered', async () => (await admin.brokers.list())[0]?.brokerAddrs.size === 2)
@@ -84,20 +71,19 @@ describe('an Apache 5.5 cluster', () => {
       'User:app',
       ['Topic:App*', 'Group:App*'].map(resource => ({ resource, actions: ['Pub', 'Sub'], decision: 'Allow' }))
     )
-    await until('the proxy has started', () => !proxy.running || proxy.output.includes('the proxy listens'))
-    assert.ok(proxy.running, proxy.output)
     direct = { nameServerAddress: nameServer.address, admin, credentials: APP }
-    proxied = { nameServerAddress: `127.0.0.1:${proxyPort}`, admin, isProxy: true }
+    proxied = { nameServerAddress: proxy.address, admin, isProxy: true }
   })
 
   after(async () => {
-    await proxy?.kill()
-    for (const each of [admin, slave, master, nameServer]) await each?.[Symbol.asyncDispose]()
+    for (const each of [proxy, admin, slave, master, nameServer]) await each?.[Symbol.asyncDispose]()
     home[Symbol.dispose]()
   })
 
   describe('with ACL 2.0, for a user with Pub and Sub', { concurrency: true }, () => {
     itSendsAndConsumes('App', () => direct)
+    itDeliversTimers('App', () => direct)
+    itRunsJobs('App', () => ({ ...direct, credentials: ROOT }))
 
     itManagesAccess(() => ({
       ...AS_ROOT,
@@ -141,6 +127,12 @@ describe('an Apache 5.5 cluster', () => {
 
   describe("through the proxy's remoting port", { concurrency: true }, () => {
     itSendsAndConsumes('Proxy', () => proxied)
+    itDeliversTimers('Proxy', () => proxied)
+    itRefusesPop(
+      'Proxy',
+      () => proxied,
+      /remoting port of Apache's proxy, which has no POP; connect to the name server/
+    )
 
     it("sends a message with the application's own field priority, which the proxy would reject", async () => {
       const [topic, reports] = [await createTopic(proxied, 'ProxyOwnField'), [] as string[]]
@@ -152,18 +144,14 @@ describe('an Apache 5.5 cluster', () => {
       assert.match(reports.join(), /priority is ignored, because the type of topic ProxyOwnField cannot be read/)
     })
 
-    it('delivers a timer', async () => {
-      const topic = await createTopic(proxied, 'ProxyTimer', 'DELAY')
-      await using producer = await startProducer(proxied, { sendMsgTimeout: 20_000 })
-      await producer.send({ topic, body: 'later', delayMs: 2_000 })
+    it("lets doctor check a topic's route and a group's members", async () => {
+      const topic = await createTopic(proxied, 'ProxyDoctor')
       await using consumer = await TestConsumer.start(proxied, { ...PATIENT, topic })
-      const [message] = await consumer.untilReceived(1)
-      // Apache rounds down to the second.
-      assert.ok(message!.storeTimestamp - message!.bornTimestamp >= 1_000)
+      await consumer.untilAssigned(1)
 
       await using doctor = cli('doctor', '-n', proxied.nameServerAddress, '-t', topic, '-g', 'consumers')
       assert.equal(await doctor.exited(), 0, doctor.stdout)
-      assert.match(doctor.stdout, /is a proxy[^]*topic ProxyTimer has 1 queue[^]*group consumers has 1 member/)
+      assert.match(doctor.stdout, /is a proxy[^]*topic ProxyDoctor has 1 queue[^]*group consumers has 1 member/)
     })
 
     it('imports and exports a topic of a namespace, also by time', async () => {
@@ -204,7 +192,7 @@ describe('an Apache 5.5 cluster', () => {
   })
 
   it('without its master, serves consumers from the slave and refuses administration', async () => {
-    await proxy.kill()
+    await proxy.process.kill()
     const topic = await createTopic(direct, 'AppFailover')
     // A slave copies topics only once a minute.
     await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 }, { brokers: [slave.address] })

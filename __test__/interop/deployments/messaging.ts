@@ -43,20 +43,26 @@ export async function createTopic({ admin, isProxy }: Deployment, topic: string,
   return topic
 }
 
-/** Defines the tests. Topics and groups begin with `prefix`, so they can run concurrently. */
-export function itSendsAndConsumes(prefix: string, deployment: () => Deployment): void {
-  async function prepare(name: string, type?: string) {
-    const at = deployment()
-    const topic = await createTopic(at, prefix + name, type)
-    // Behind a proxy no heartbeat creates it, and a missing route is cached for 20 s.
-    await createTopic(at, `%RETRY%${topic}`)
-    const client = { ...PATIENT, namesrvAddr: at.nameServerAddress, credentials: at.credentials }
-    const sending = { ...client, producerGroup: topic, sendMsgTimeout: 20_000 }
-    const consuming = { ...client, consumerGroup: topic, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
-    return { at, topic, sending, consuming }
-  }
+/** Creates a topic, and returns the options of its clients. Their groups have its name. */
+export async function prepareTopic(at: Deployment, name: string, type?: string) {
+  const topic = await createTopic(at, name, type)
+  // Behind a proxy no heartbeat creates it, and a missing route is cached for 20 s.
+  await createTopic(at, `%RETRY%${topic}`)
+  const client = { ...PATIENT, namesrvAddr: at.nameServerAddress, credentials: at.credentials }
+  const sending = { ...client, producerGroup: topic, sendMsgTimeout: 20_000 }
+  const consuming = { ...client, consumerGroup: topic, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
+  return { at, topic, sending, consuming }
+}
 
-  it('keeps the id, keys and ordering key of each message in a batch', async () => {
+/**
+ * Defines the tests. Topics and groups begin with `prefix`, so they can run concurrently.
+ *
+ * @param batchDefect why the test of batches is known to fail on this deployment
+ */
+export function itSendsAndConsumes(prefix: string, deployment: () => Deployment, batchDefect?: string): void {
+  const prepare = (name: string, type?: string) => prepareTopic(deployment(), prefix + name, type)
+
+  it('keeps the id, keys and ordering key of each message in a batch', { todo: batchDefect }, async () => {
     const { at, topic, sending, consuming } = await prepare('Batch', 'FIFO')
     await using producer = await startProducer(at, { ...sending, autoBatch: true })
     const messages = numbered('m', 6).map(body => ({ topic, body, keys: body, orderingKey: body }))
@@ -69,6 +75,19 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
       (await consumer.untilReceived(6)).map(each => [each.msgId, each.keys, each.getProperty('__SHARDINGKEY')]),
       messages.map(({ body }, index) => [results[index]!.msgId, body, body])
     )
+  })
+
+  it('delivers 300 concurrent sends with a few ordering keys', async () => {
+    const { at, topic, sending, consuming } = await prepare('Burst', 'FIFO')
+    await using producer = await startProducer(at, sending)
+    const bodies = numbered('m', 300)
+    const results = await Promise.all(
+      bodies.map((body, index) => producer.send({ topic, body, orderingKey: `key${index % 5}` }))
+    )
+    assert.deepEqual(new Set(results.map(({ sendStatus }) => sendStatus)), new Set(['SEND_OK']))
+    await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+    await consumer.untilReceived(bodies.length)
+    assert.deepEqual(consumer.bodies, bodies)
   })
 
   for (const orderly of [false, true]) {
@@ -130,5 +149,22 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
     assert.ok(waiting!.lag.eq(1) && waiting!.oldestAgeMs! < 60_000)
     await consumer.commit()
     assert.equal((await at.admin.groups.lag(topic, { topic })).lag.toNumber(), 0)
+  })
+}
+
+/** Defines the test for a deployment of 5.x. */
+export function itDeliversTimers(
+  prefix: string,
+  deployment: () => Deployment,
+  twoSeconds: { delayMs: number } | { delayTimeSec: number } = { delayMs: 2_000 }
+): void {
+  it('delivers a timer', async () => {
+    const { at, topic, sending, consuming } = await prepareTopic(deployment(), `${prefix}Timer`, 'DELAY')
+    await using producer = await startProducer(at, sending)
+    await producer.send({ topic, body: 'later', ...twoSeconds })
+    await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+    const [message] = await consumer.untilReceived(1)
+    // Apache rounds down to the second.
+    assert.ok(message!.storeTimestamp - message!.bornTimestamp >= 1_000)
   })
 }

@@ -57,7 +57,7 @@ async function fetchJars(pom: string, lib: string): Promise<void> {
   rmSync(partial, { recursive: true, force: true })
   mkdirSync(partial, { recursive: true })
   const progress = setInterval(() => console.error(`  ${readdirSync(partial).length} jars ...`), 5_000)
-  console.error(`Fetching Apache RocketMQ ${PEER_VERSION} with Maven, once, into ${lib}`)
+  console.error(`Fetching the jars of ${pom} with Maven, once, into ${lib}`)
   const env = { ...process.env, MAVEN_OPTS: `${NO_OPTIMIZER} ${process.env['MAVEN_OPTS'] ?? ''}` }
   try {
     await run('mvn', ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${partial}`], { env })
@@ -111,14 +111,28 @@ export async function ownClassPath(directory: string, sources = directory): Prom
 }
 
 /** The class path for the servers of Apache RocketMQ 4.9. */
-export async function version4ClassPath(): Promise<string> {
-  const lib = await jarsOf(join(interop, 'peer-4', 'pom.xml'), 'lib-peer-4')
-  return [await programs(), join(lib, '*')].join(delimiter)
+export function version4ClassPath(): Promise<string> {
+  return serversClassPath('peer-4')
+}
+
+/** The class path for Apache's broker 5.3.1. Only the test that needs it fetches it. */
+export function version53ClassPath(): Promise<string> {
+  return serversClassPath('peer-5.3')
+}
+
+/** The class path for the name server and the `RemotingProxy` of 5.2.0. Only the test that needs it fetches it. */
+export async function version52ClassPath(): Promise<string> {
+  return [await programs(), await ownClassPath(join(interop, 'peer-5.2'))].join(delimiter)
 }
 
 /** The class path for `RemotingProxy`. */
 export async function proxyClassPath(): Promise<string> {
   return [await programs(), await ownClassPath(join(interop, 'peer-proxy'))].join(delimiter)
+}
+
+async function serversClassPath(peer: string): Promise<string> {
+  const lib = await jarsOf(join(interop, peer, 'pom.xml'), `lib-${peer}`)
+  return [await programs(), join(lib, '*')].join(delimiter)
 }
 
 async function programs(): Promise<string> {
