@@ -1,7 +1,7 @@
 /** What producers and consumers must do on every kind of deployment. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { Admin, AdminOptions } from '../../../ts/index.js'
+import type { Admin } from '../../../ts/index.js'
 import { LitePullConsumer, PushConsumer, TransactionProducer } from '../../../ts/index.js'
 import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { TestConsumer, numbered, repetitive, startProducer } from '../../support/clients/clients.js'
@@ -11,7 +11,7 @@ import { until } from '../../support/until.js'
 export interface Deployment {
   /** For clients. */
   readonly nameServerAddress: string
-  readonly credentials?: AdminOptions['credentials']
+  readonly credentials?: { readonly accessKey: string; readonly secretKey: string }
   /** Connected to the brokers themselves. */
   readonly admin: Admin
   /** Apache's proxy checks the `message.type` of topics, and ends transactions only after a check. */
