@@ -22,6 +22,8 @@ export type RefusalCause =
   /** The topic has no queue with the id of a send. */
   | 'noQueue'
   | 'delayTooLong'
+  /** A message or a list exceeds the broker's `maxMessageSize`. */
+  | 'tooLarge'
   /** Apache's broker gets more sends than it can store. */
   | 'overloaded'
   /** The group has `consumeEnable=false`. */
@@ -45,6 +47,8 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
   ['noMessage', /can not find message by the offset/],
   ['attributeConflict', /attempt to (?:delete a nonexistent|update an unchangeable)/],
   ['noTopicRetention', /unsupported key: retention\.ms/],
+  // For a list, Apache's broker passes on an exception of its encoder.
+  ['tooLarge', /msg body length limit|message (?:body )?size exceeded|minWritableBytes\(\d+\) exceeds maxCapacity/],
   ['tornPage', /IndexOutOfBoundsException/],
   ['noOffset', /consumer group <.*> not exist/i],
   ['noQueue', /request queueId\[\d+\] is illegal/],

@@ -196,7 +196,7 @@ export class BrokerError extends RocketMQError {
     this.remark = remark ?? ''
     this.brokerAddr = brokerAddr
     this.requestCode = requestCode
-    this.retryable = RETRYABLE_RESPONSE_CODES.has(responseCode)
+    this.retryable = RETRYABLE_RESPONSE_CODES.has(responseCode) && cause !== 'tooLarge'
     const quota = quotaOf(this.remark)
     if (quota !== undefined) this.quota = quota
   }

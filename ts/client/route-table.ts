@@ -79,6 +79,15 @@ export class RouteTable {
     return realBroker(this.#routes.get(mq.topic)?.logicalQueues ?? this.#unusedLogicalQueues.get(mq.topic), mq)
   }
 
+  /** The cluster of a broker that is in use. */
+  clusterOf(brokerName: string): string | undefined {
+    for (const { brokerDatas } of this.#routes.values()) {
+      const broker = brokerDatas.find(each => each.brokerName === brokerName)
+      if (broker !== undefined) return broker.cluster
+    }
+    return undefined
+  }
+
   /** The address of the master of a broker that is in use. */
   masterAddress(brokerName: string): string | undefined {
     return this.#brokerAddrs.get(brokerName)?.get(MASTER_ID)

@@ -139,13 +139,14 @@ export class BatchEncoder {
   }
 
   /** @param payload a body of `bodyBytes`, and then its encoded properties */
-  appendEncoded(flag: number, payload: Uint8Array, bodyBytes: number): void {
-    this.reserve(FIXED_BYTES + payload.length)
+  appendEncoded(flag: number, payload: Uint8Array, bodyBytes: number, addedProperties: Uint8Array): void {
+    this.reserve(FIXED_BYTES + payload.length + addedProperties.length)
     const bodyStart = this.#end + BODY_OFFSET
     const bodyEnd = bodyStart + bodyBytes
     this.#buffer.set(payload, bodyStart)
     this.#buffer.copyWithin(bodyEnd + 2, bodyEnd, bodyStart + payload.length)
-    this.#finish(flag, bodyBytes, payload.length - bodyBytes)
+    this.#buffer.set(addedProperties, bodyStart + payload.length + 2)
+    this.#finish(flag, bodyBytes, payload.length - bodyBytes + addedProperties.length)
   }
 
   /** Writes the fixed fields around a body and its properties. */

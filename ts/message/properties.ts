@@ -30,6 +30,9 @@ export const MessageConst = {
   TRANSACTION_PREPARED: 'TRAN_MSG',
   PRODUCER_GROUP: 'PGROUP',
   CLUSTER: 'CLUSTER',
+  /** The region of the broker that has stored the message, and whether that broker has message trace enabled. */
+  MSG_REGION: 'MSG_REGION',
+  TRACE_SWITCH: 'TRACE_ON',
   /** `reply` for the reply to a request. */
   MESSAGE_TYPE: 'MSG_TYPE',
   CORRELATION_ID: 'CORRELATION_ID',

@@ -4,6 +4,7 @@ import type { TraceSender } from '../trace/async-trace-dispatcher.js'
 import { AsyncTraceDispatcher, MAX_TRACE_BYTES } from '../trace/async-trace-dispatcher.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
 import { MessageType } from '../message/message-type.js'
+import { MessageConst } from '../message/properties.js'
 import type { TopicDefinition } from '../message/typed-topic.js'
 import type { EndTransactionContext, EndTransactionHook } from './hooks.js'
 import type { ProducerConfig, ProducerOptions } from './options.js'
@@ -95,7 +96,7 @@ export class EndTransactionTraceHook implements EndTransactionHook {
       traceType: 'EndTransaction',
       timeStamp: Date.now(),
       // Set on messages that come from a transaction check.
-      regionId: message.getProperty('MSG_REGION') ?? DEFAULT_REGION,
+      regionId: message.getProperty(MessageConst.MSG_REGION) ?? DEFAULT_REGION,
       groupName: plainName(this.#namespace, context.producerGroup),
       topic: plainName(this.#namespace, message.topic),
       msgId: context.msgId,

@@ -40,6 +40,7 @@ import { NO_ARGUMENTS, hasCallback, readLimits, readSendArguments } from './send
 import type { ManyMessages, MessageList, Messages, OneMessage, Sendable } from './send/content.js'
 import { checkedMessages, isList, toMessage } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
+import { listSettings } from './batch/auto-batch.js'
 import { sendList } from './batch/send-list.js'
 import { Sending } from './send/sending.js'
 import { createTopic, fetchPublishQueues } from './topics.js'
@@ -526,14 +527,8 @@ export class Producer<Body = MessageBody> {
     await this.#life.enter(instance, { producerGroup }, instance.registerProducer(producerGroup, table), signal)
     const config = this.#config
     const faults = startFaultStrategy(config, instance, table)
-    const sender = new Sender(
-      instance,
-      config,
-      table,
-      this.#backPressure,
-      faults,
-      config.autoBatch ? config : undefined
-    )
+    const lists = listSettings(config, this.#given, this.#hooks, instance.remoting.hasHooks)
+    const sender = new Sender(instance, config, table, this.#backPressure, faults, lists)
     const context = {
       instance,
       config,

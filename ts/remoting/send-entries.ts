@@ -53,25 +53,25 @@ export class EntryBuffer {
   }
 
   /** The size of the entry that begins at `start`. */
-  #entryBytes(start: number): number {
+  entryBytes(start: number): number {
     return this.#view.getUint32(start)
   }
 
   /** The bytes of its body and its properties. */
   payloadBytes(start: number): number {
-    return this.#entryBytes(start) - FIXED_BYTES - this.bytes[start + 33]!
+    return this.entryBytes(start) - FIXED_BYTES - this.bytes[start + 33]!
   }
 
-  /** Appends the message of an entry to a list in Apache's form. */
-  appendTo(list: BatchEncoder, start: number): void {
+  /** Appends the message of an entry to a list in Apache's form, with further encoded properties. */
+  appendTo(list: BatchEncoder, start: number, addedProperties: Uint8Array): void {
     const view = this.#view
     const payload = new Uint8Array(view.buffer, start + FIXED_BYTES + this.bytes[start + 33]!, this.payloadBytes(start))
-    list.appendEncoded(view.getInt32(start + 12), payload, view.getUint32(start + 28))
+    list.appendEncoded(view.getInt32(start + 12), payload, view.getUint32(start + 28), addedProperties)
   }
 
-  /** Copies the entry that begins at `start`. */
-  copyTo(target: Buffer, at: number, start: number): void {
-    this.bytes.copy(target, at, start, start + this.#entryBytes(start))
+  /** Copies the entry that begins at `start`, and returns its size. */
+  copyTo(target: Buffer, at: number, start: number): number {
+    return this.bytes.copy(target, at, start, start + this.entryBytes(start))
   }
 }
 

@@ -9,53 +9,32 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { bodiesOf, messagesOf, stored } from '../../support/fakes/lists.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', autoBatch: true }
 
-/** Bodies and properties of the messages in a request. */
-function elementsOf({ fields, template }: FakeSend): { body: string; properties: Map<string, string> }[] {
-  if (!template.batch) return [{ body: `${fields.body}`, properties: decodeProperties(fields.properties) }]
-  const batch = Buffer.from(fields.body)
-  const elements = []
-  for (let at = 0; at < batch.length; at += batch.readInt32BE(at)) {
-    const propertiesAt = at + 20 + batch.readInt32BE(at + 16)
-    const properties = batch.toString('utf8', propertiesAt + 2, at + batch.readInt32BE(at))
-    elements.push({ body: batch.toString('utf8', at + 20, propertiesAt), properties: decodeProperties(properties) })
-  }
-  return elements
-}
-
-const bodiesOf = (send: FakeSend): string[] => elementsOf(send).map(({ body }) => body)
-
 const byIndex = (queues: readonly MessageQueue[], _message: Message, index: number) => queues[index]!
-
-/** Answers a batch, or a single message, as a broker that stored it. */
-function stored(send: FakeSend, queueOffset = 100): void {
-  const count = elementsOf(send).length
-  const ids = Array.from({ length: count }, (_, index) => `ID${queueOffset + index}`)
-  send.pending.onSent(0, send.template.queueId, queueOffset, 0, ids.join(','), true, undefined)
-}
 
 /** A started producer that knows the route of T. */
 async function started(
   options: Partial<ProducerOptions> = {},
   brokers: Record<string, number> = { a: 2 },
-  firstTimeoutMs?: number
+  delayTimeLevel = 0
 ): Promise<{ remoting: FakeRemoting; producer: Producer }> {
   const remoting = new FakeRemoting()
   remoting.route({ T: brokers })
   remoting.onSend = send => stored(send)
   const producer = new Producer({ ...OPTIONS, ...options }, registryOf(remoting))
   await producer.start()
-  await producer.send({ topic: 'T', body: 'first' }, firstTimeoutMs)
+  await producer.send({ topic: 'T', body: 'first', delayTimeLevel })
   await settle()
   remoting.sends.length = 0
   return { remoting, producer }
 }
 
-/** One that has not seen yet how the broker of T stores a batch: a send with its own timeout is never in one. */
-const startedUnsure = (options: Partial<ProducerOptions> = {}) => started(options, { a: 2 }, 3_000)
+/** One that has not seen yet how the broker of T stores a batch: a delayed message is never in one. */
+const startedUnsure = (options: Partial<ProducerOptions> = {}) => started(options, { a: 2 }, 1)
 
 /** Answers as a broker does for queues of type BatchCQ. */
 function storedWhole({ pending }: FakeSend): void {
@@ -75,7 +54,7 @@ describe('automatic batching', () => {
     assert.deepEqual(bodiesOf(send!), ['a', 'b', 'c'])
     assert.deepEqual(
       results.map(({ msgId }) => msgId),
-      elementsOf(send!).map(({ properties }) => properties.get('UNIQ_KEY'))
+      messagesOf(send!).map(({ properties }) => properties.get('UNIQ_KEY'))
     )
     assert.deepEqual(
       results.map(({ offsetMsgId, queueOffset, messageQueue, sendStatus }) => [
@@ -105,7 +84,7 @@ describe('automatic batching', () => {
     }
     await Promise.all(['ä', 'b'].map(body => producer.send({ topic: 'T', body, tags: body })))
     assert.equal(remoting.sends.length, 2)
-    assert.deepEqual(elementsOf(remoting.sends[1]!), elementsOf(remoting.sends[0]!))
+    assert.deepEqual(messagesOf(remoting.sends[1]!), messagesOf(remoting.sends[0]!))
     await producer.shutdown()
   })
 
@@ -114,7 +93,7 @@ describe('automatic batching', () => {
     const [own, other] = [0, 1].map(queueId => new MessageQueue('T', 'a', queueId))
     const sends = ['1', '2'].flatMap(body => [
       producer.send({ topic: 'T', body }, own!),
-      producer.send({ topic: 'T', body: 'alone' }, other!, 1_000),
+      producer.send({ topic: 'T', body: 'alone', delayTimeLevel: 1 }, other!),
       producer.sendOneway({ topic: 'T', body: 'alone' }, other!)
     ])
     await Promise.all(sends)
@@ -135,7 +114,7 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('is off by default', async () => {
+  it('is turned off by an explicit false', async () => {
     const { remoting, producer } = await started({ autoBatch: false })
     await Promise.all(['a', 'b'].map(body => producer.send({ topic: 'T', body })))
     assert.deepEqual(
@@ -178,7 +157,7 @@ describe('automatic batching', () => {
       )
     }
     await Promise.all(kinds)
-    assert.deepEqual(remoting.sends.map(send => elementsOf(send).length).sort(), [2, 2, 2, 5])
+    assert.deepEqual(remoting.sends.map(send => messagesOf(send).length).sort(), [2, 2, 2, 5])
     await producer.shutdown()
   })
 
@@ -195,7 +174,7 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('leaves alone what may not be batched, is compressed, or has a timeout of its own', async () => {
+  it('leaves alone what may not be batched, or is compressed', async () => {
     const { remoting, producer } = await started()
     remoting.route({ T: { a: 2 }, '%RETRY%g': { a: 1 } })
     const prioritized = new Message({ topic: 'T', body: 'p' })
@@ -207,7 +186,7 @@ describe('automatic batching', () => {
       producer.send({ topic: 'T', body: Buffer.alloc(4096) }),
       large.producer.send({ topic: 'T', body: Buffer.alloc(500) }),
       producer.send(prioritized, new MessageQueue('T', 'a', 0)),
-      producer.send({ topic: 'T', body: 't' }, 1000)
+      producer.send({ topic: 'T', body: 'q', properties: { INNER_MULTI_DISPATCH: '%LMQ%a' } })
     ])
     assert.equal(remoting.sends.length, 5)
     assert.ok([...remoting.sends, ...large.remoting.sends].every(({ template }) => !template.batch))
@@ -349,7 +328,7 @@ describe('automatic batching', () => {
     assert.deepEqual(remoting.sends.map(bodiesOf), [bodies, ['a'], ['bad'], ['b']])
     assert.ok(a?.status === 'fulfilled' && b?.status === 'fulfilled' && bad?.status === 'rejected')
     assert.deepEqual([a.value.queueOffset.toNumber(), b.value.queueOffset.toNumber()], [100, 101])
-    const ids = remoting.sends.map(send => elementsOf(send)[0]!.properties.get('UNIQ_KEY'))
+    const ids = remoting.sends.map(send => messagesOf(send)[0]!.properties.get('UNIQ_KEY'))
     assert.deepEqual([a.value.msgId, b.value.msgId], [ids[1], ids[3]])
     assert.equal((bad.reason as SendError).responseCode, 13)
     const told = await Promise.all(
@@ -388,7 +367,7 @@ describe('automatic batching', () => {
     const results = await Promise.all(['1', '2'].map(body => producer.send({ topic: 'T', body })))
     assert.deepEqual(
       results.map(({ msgId, offsetMsgId, queueOffset }) => [msgId, offsetMsgId, queueOffset.toNumber()]),
-      elementsOf(remoting.sends[0]!).map(({ properties }, index) => [properties.get('UNIQ_KEY'), 'ONE', 40 + index])
+      messagesOf(remoting.sends[0]!).map(({ properties }, index) => [properties.get('UNIQ_KEY'), 'ONE', 40 + index])
     )
     await producer.shutdown()
   })
@@ -407,8 +386,8 @@ describe('automatic batching', () => {
     const { remoting, producer } = await started()
     const [first, second, third, fourth] = ['1', '2', '3', '4'].map(body => ({ topic: 'T', body, orderingKey: 'k' }))
     const sends = [producer.send(first!), producer.send([second!]), producer.send(third!), producer.sendOneway(fourth!)]
-    assert.deepEqual(remoting.sends.slice(0, 3).map(bodiesOf), [['1'], ['2'], ['3']])
     await Promise.all(sends)
+    assert.deepEqual(remoting.sends.map(bodiesOf), [['1'], ['2'], ['3', '4']])
     await producer.shutdown()
   })
 
@@ -427,7 +406,7 @@ describe('automatic batching', () => {
     await Promise.all(keys.map(each => producer.send({ topic: 'T', body: 'b', keys: each })))
     await producer.send({ topic: 'T', body: 'b', keys: 'k'.repeat(30_000) })
     assert.deepEqual(
-      remoting.sends.map(send => [elementsOf(send).length, Buffer.byteLength(send.fields.properties) <= 32767]),
+      remoting.sends.map(send => [messagesOf(send).length, Buffer.byteLength(send.fields.properties) <= 32767]),
       [
         [5, true],
         [1, true],

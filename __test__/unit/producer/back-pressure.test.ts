@@ -12,6 +12,7 @@ const MIB = 1024 * 1024
 const OPTIONS: ProducerOptions = {
   namesrvAddr: '127.0.0.1:9876',
   producerGroup: 'pg',
+  autoBatch: false,
   backPressureForAsyncSendNum: 10,
   compressMsgBodyOverHowmuch: 10 * MIB
 }

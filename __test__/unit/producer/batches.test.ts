@@ -33,7 +33,7 @@ describe('the sends of one tick', () => {
   for (const mayShare of [true, false]) {
     it(`leave in one batch, which ${mayShare ? 'shares a frame on our' : 'has a request for each on another'} broker`, async () => {
       const { remoting, producer } = await setUp({}, mayShare ? undefined : {})
-      await Promise.all(['T', 'U', 'T'].map(topic => producer.send({ topic, body: 'b', orderingKey: topic })))
+      await Promise.all(['T', 'U', 'T'].map(topic => producer.send({ topic, body: 'b' })))
       assert.deepEqual(
         remoting.batches.map(batch => [batch.count, batch.mayShare]),
         [[3, mayShare]]

@@ -36,7 +36,8 @@ async function setUp(t: TestContext, extra = {}) {
     extFields: { masterEpoch: String(epoch) },
     body: json({ brokerMemberGroup: broker() })
   }))
-  remoting.answers.set(RequestCode.GET_BROKER_READINESS, () => ({}))
+  // It stores the sends of a connection in order, but checks no numbers.
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
   const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', sendMsgTimeout: 60_000 }
   const producer = new Producer(options, registryOf(remoting))
   await producer.start()

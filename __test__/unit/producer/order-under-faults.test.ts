@@ -10,6 +10,7 @@ import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
+import { messagesOf, refused } from '../../support/fakes/lists.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const binding = createRequire(__filename)('#binding') as {
@@ -70,7 +71,16 @@ class Brokers {
     for (const send of this.#late.splice(0, 2)) this.#store(send)
   }
 
-  #store({ address, template, fields }: FakeSend): boolean {
+  /** Apache's broker refuses a request that has waited too long for a thread. */
+  refuseAsBusy(choice: number): void {
+    if (this.kind !== "Apache's") return
+    const { sends } = this.remoting
+    const [send] = sends.splice(choice % (sends.length || 1), 1)
+    if (send !== undefined) refused(send, 2, '[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while')
+  }
+
+  #store(send: FakeSend): boolean {
+    const { address, template, fields } = send
     if (address !== this.#master) return false
     if (this.kind === 'our' && fields.series! < 0) {
       const queue = `${address} ${template.queueId}`
@@ -78,7 +88,7 @@ class Brokers {
       if (fields.series! & 0x4000_0000 ? number !== last + 1 : number <= last) return false
       this.#numbers.set(queue, number)
     }
-    this.stored.add(fields.flag)
+    for (const { flag } of messagesOf(send)) this.stored.add(flag)
     return true
   }
 
@@ -111,6 +121,7 @@ const KINDS = {
   wait: 3,
   turn: 6,
   disconnect: 1,
+  busy: 1,
   report: 2,
   late: 2,
   elect: 1
@@ -120,7 +131,6 @@ const steps = fc.array(fc.tuple(fc.oneof(...kinds), fc.nat(719)), { minLength: 3
 
 async function play(t: TestContext, compressions: (() => void)[], broker: Kind, plan: [string, number][]) {
   const brokers = new Brokers(broker)
-  const isApache = broker === "Apache's"
   const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', sendMsgTimeout: 600_000, onError() {} }
   const producer = new Producer({ ...options, topics: ['T'] }, registryOf(brokers.remoting))
   await producer.start()
@@ -130,10 +140,10 @@ async function play(t: TestContext, compressions: (() => void)[], broker: Kind, 
   const note = (error?: unknown): void => void outcomes.push(error)
   const send = (choice: number): void => {
     const name = `name${choice % 3}`
-    // Only lite topics keep their order on Apache's broker.
-    const order = isApache || choice % 3 === 0 ? { liteTopic: name } : { orderingKey: name }
+    const order = choice % 3 === 0 ? { liteTopic: name } : { orderingKey: name }
     const message = { topic: 'T', flag: names.push(name) - 1, body: choice % 4 === 0 ? LARGE : 'small', ...order }
     if (choice % 5 === 0) producer.send(message, error => note(error))
+    else if (choice % 7 === 0 && order.orderingKey !== undefined) producer.send([message]).then(() => note(), note)
     else producer.send(message).then(() => note(), note)
   }
   const actions: Record<string, (choice: number) => unknown> = {
@@ -144,6 +154,7 @@ async function play(t: TestContext, compressions: (() => void)[], broker: Kind, 
     wait: choice => t.mock.timers.tick(choice % 120),
     turn: () => undefined,
     disconnect: choice => brokers.disconnect(choice),
+    busy: choice => brokers.refuseAsBusy(choice),
     report: choice => brokers.report(choice),
     late: () => brokers.deliverLate(),
     elect: () => brokers.epoch++

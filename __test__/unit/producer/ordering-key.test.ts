@@ -10,6 +10,7 @@ import { PartialBatchError } from '../../../ts/producer/batch/send-batch.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
@@ -52,6 +53,7 @@ function queueIds(results: readonly SendResult[]): number[] {
 describe('an ordering key', () => {
   it('sends messages to the queue that Java chooses for it, in every form of send', async () => {
     const { remoting, producer } = await setUp()
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
     const expected = KEYS.map(queueIdOf)
     assert.ok(new Set(expected).size > 1)
     for (const message of keyed(KEYS)) await producer.send(message)

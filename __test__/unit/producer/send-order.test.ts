@@ -28,7 +28,7 @@ async function setUp(options: Partial<ProducerOptions> = {}) {
   remoting.onSend = send =>
     send.pending.onSent(0, send.template.queueId, 0, 0, '0A00000100002A9F0000000000000001', true, undefined)
   const producer = new Producer(
-    { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', ...options },
+    { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', autoBatch: false, ...options },
     registryOf(remoting)
   )
   await producer.start()

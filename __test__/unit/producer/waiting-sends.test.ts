@@ -11,6 +11,7 @@ import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { bodiesOf } from '../../support/fakes/lists.js'
 import { until } from '../../support/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
@@ -80,7 +81,9 @@ describe('a send that finds no broker', () => {
   it('keeps its place among those with its ordering key, whichever fails first or comes later', async () => {
     const outage = new Outage()
     const { remoting } = outage
-    const producer = await outage.start()
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+    const producer = await outage.start({ topics: ['One'] })
+    await settle()
     const send = (body: string) => producer.send({ topic: 'One', orderingKey: 'k', body })
     remoting.onSend = () => undefined
     const early = ['1', '2', '3'].map(send)
@@ -112,7 +115,7 @@ describe('a send that finds no broker', () => {
       await Promise.all(early)
       await later
       assert.deepEqual(
-        remoting.sends.map(({ fields }) => (fields.body.length > 1 ? 'later' : `${fields.body}`)),
+        remoting.sends.flatMap(bodiesOf).map(text => (text.length > 1 ? 'later' : text)),
         ['1', '2', '3', 'later']
       )
       await producer.shutdown()
@@ -175,7 +178,7 @@ describe('a send that finds no broker', () => {
     await settle()
     remoting.route({ One: { a: 2 } })
     await Promise.all(sends)
-    assert.equal(remoting.sends.map(({ fields }) => fields.body).join(), '1,2,3')
+    assert.equal(remoting.sends.flatMap(bodiesOf).join(), '1,2,3')
     await producer.shutdown()
   })
 
@@ -255,7 +258,7 @@ describe('a send that finds no broker', () => {
     outage.gone.clear()
     t.mock.timers.tick(100)
     await sending
-    assert.equal(outage.remoting.sends.length, 5 + 1_000)
+    assert.equal(outage.remoting.sends.flatMap(bodiesOf).length, 5 + 1_000)
     await producer.shutdown()
   })
 

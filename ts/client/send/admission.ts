@@ -8,18 +8,27 @@ import type { SendMode } from './retries.js'
 import type { SendContent } from './types.js'
 import type { Window } from './window.js'
 
-/** A single send waits for a quota for at most this share of its time. Then it leaves, and the broker decides. */
-const QUOTA_SHARE = 2 / 3
-
 /**
- * Whether a new send may leave without an {@link Admission}.
- *
- * @param window undefined for a single send, which does not wait for it
+ * A single send waits for a quota or a busy broker for at most this share of its time. Then it leaves, and the broker
+ * decides.
  */
-export function isAdmitted(window: Window | undefined, quotas: QuotaWaits, topic: string, mode: SendMode): boolean {
-  if (window?.gate.isOpen === false) return false
+const WAIT_SHARE = 2 / 3
+
+/** Whether a new send may leave without an {@link Admission}. */
+export function isAdmitted(
+  window: Window,
+  quotas: QuotaWaits,
+  topic: string,
+  mode: SendMode,
+  isBulk: boolean
+): boolean {
+  if (obeys(window, mode, isBulk) && !window.gate.isOpen) return false
   if (mode === 'oneway') return true
-  return quotas.waitMs(topic) === 0 && (window === undefined || quotas.allowanceOf(topic) === undefined)
+  return quotas.waitMs(topic) === 0 && (!isBulk || quotas.allowanceOf(topic) === undefined)
+}
+
+function obeys(window: Window, mode: SendMode, isBulk: boolean): boolean {
+  return isBulk || mode === 'oneway' || window.isBusy
 }
 
 /** The wait of one send for its connection's window and for the quotas of its broker. */
@@ -55,15 +64,22 @@ export class Admission {
     this.#bulk?.countUnsent(1, this.#unsentBytes)
   }
 
-  /** Returns whether it may leave now. Otherwise it is woken. */
-  ask(window: Window, quotas: QuotaWaits): boolean {
+  /**
+   * Returns whether it may leave now. Otherwise it is woken.
+   *
+   * @param firstGate a further gate that is closed to it
+   */
+  ask(window: Window, quotas: QuotaWaits, firstGate: Gate | undefined): boolean {
     this.window = window
     if (this.#bulk !== undefined) this.#bulk.window = window
-    const waitMs = this.#quotaWaitMs(quotas)
-    const gate = waitMs > 0 ? undefined : this.#closedGate(window, quotas)
-    this.#waitAt(gate)
-    if (waitMs <= 0 && gate === undefined) return true
-    if (waitMs > 0) this.#timer ??= timers.setTimeout(() => this.#waited(), waitMs)
+    // The broker slows one-way sends by not reading them.
+    const quotaMs = this.#mode === 'oneway' ? 0 : quotas.waitMs(this.#topic)
+    const gate = quotaMs > 0 ? undefined : (firstGate ?? this.#closedGate(window, quotas))
+    const wantedMs = gate === undefined ? quotaMs : Infinity
+    const waitMs = wantedMs === 0 ? 0 : Math.min(wantedMs, this.#longestWaitMs)
+    this.#waitAt(waitMs > 0 ? gate : undefined)
+    if (waitMs <= 0) return true
+    if (waitMs < Infinity) this.#timer ??= timers.setTimeout(() => this.#waited(), waitMs)
     if (this.#blockedAtMs === undefined) this.#bulk?.countBlocked(1)
     this.#blockedAtMs ??= timers.now()
     return false
@@ -92,18 +108,16 @@ export class Admission {
     this.#unsentBytes = 0
   }
 
-  #quotaWaitMs(quotas: QuotaWaits): number {
-    // The broker slows one-way sends by not reading them.
-    const waitMs = this.#mode === 'oneway' ? 0 : quotas.waitMs(this.#topic)
-    if (waitMs === 0 || this.#bulk !== undefined) return waitMs
+  get #longestWaitMs(): number {
+    if (this.#bulk !== undefined || this.#mode === 'oneway') return Infinity
     const { timeoutMs, leftMs } = this.#deadline
-    return Math.min(waitMs, Math.ceil(leftMs - (timeoutMs - this.#spentBeforeMs) * (1 - QUOTA_SHARE)))
+    return Math.ceil(leftMs - (timeoutMs - this.#spentBeforeMs) * (1 - WAIT_SHARE))
   }
 
   #closedGate(window: Window, quotas: QuotaWaits): Gate | undefined {
     const allowance = this.#bulk && quotas.allowanceOf(this.#topic)
     if (allowance?.gate.isOpen === false) return allowance.gate
-    if (this.#bulk === undefined && this.#mode !== 'oneway') return undefined
+    if (!obeys(window, this.#mode, this.#bulk !== undefined)) return undefined
     return window.gate.isOpen || this.#isStalled(window) ? undefined : window.gate
   }
 
@@ -117,7 +131,12 @@ export class Admission {
   }
 
   #waitAt(gate: Gate | undefined): void {
-    if (gate !== this.#gate) this.#gate?.forget(this.#wake)
+    if (gate !== this.#gate) {
+      this.#gate?.forget(this.#wake)
+      // It was set for the wait that ends here.
+      timers.clearTimeout(this.#timer)
+      this.#timer = undefined
+    }
     this.#gate = gate
     gate?.wait(this.#wake)
   }

@@ -2,6 +2,7 @@ import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { type UnusualFields, sendRequest } from '../../remoting/send-header.js'
 import { ALL_ENTRIES, type RemotingRequest, type RequestWaiter } from '../../remoting/types.js'
+import type { AutoList } from './auto-lists.js'
 import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
 import { listFor } from './content.js'
 import type { Outlet } from './outlet.js'
@@ -20,6 +21,8 @@ export interface Attempt {
   readonly isBulk: boolean
   readonly signal: AbortSignal | undefined
   readonly unusual: UnusualFields | undefined
+  /** Of the whole send, if this attempt has all the time that is left of it. */
+  readonly timeoutMs: number | undefined
   readonly requestMs: number
   /** Whether any queue of the broker will do. */
   readonly mayMove: boolean
@@ -38,20 +41,42 @@ export function needsOwnRequest(
  * Writes an attempt into the batch for its broker, unless it {@link needsOwnRequest}.
  *
  * @param send gets the outcome; undefined for a one-way send
+ * @returns the automatic list that it has become a part of
  * @throws ClientStateError when the connections are closed, and what an RPC hook throws
  */
-export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): void {
-  const { mq, address, isBulk, requestMs, mayMove } = attempt
+export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): AutoList | undefined {
+  const { mq, address, isBulk, timeoutMs, requestMs, mayMove } = attempt
   const content = attempt.content.batch
     ? listFor(sender.instance.features.of(address), attempt.content)
     : attempt.content
   const outlet = sender.outletOf(sender.table.brokerNameOf(mq))
-  if (needsOwnRequest(sender, content, attempt.unusual)) return sendAlone(sender, outlet, send, { ...attempt, content })
-  if (send === undefined) return outlet.writeOneway(address, mq, content)
-  const slot = outlet.write({ address, timeoutMs: requestMs, requestMs, isBulk }, mq, mayMove, content)
+  if (needsOwnRequest(sender, content, attempt.unusual)) {
+    sendAlone(sender, outlet, send, { ...attempt, content })
+    return undefined
+  }
+  if (send === undefined) {
+    outlet.writeOneway(address, mq, content)
+    return undefined
+  }
+  const terms = { address, timeoutMs: timeoutMs ?? requestMs, requestMs, isBulk, hasAllTime: timeoutMs !== undefined }
+  const slot = outlet.write(terms, mq, mayMove, content)
+  const { list } = slot
   slot.signal = attempt.signal
   slot.recipient = send
   outlet.commit(slot)
+  return list
+}
+
+/** Whether {@link transmit} would write an attempt with a fixed queue and all its time into this list. */
+export function wouldJoin(
+  outlet: Outlet,
+  list: AutoList,
+  content: SendContent,
+  address: string,
+  timeoutMs: number,
+  isBulk: boolean
+): boolean {
+  return outlet.wouldAddTo(list, { address, timeoutMs, requestMs: timeoutMs, isBulk, hasAllTime: true }, content)
 }
 
 function sendAlone(sender: Sender, outlet: Outlet, send: Send | undefined, attempt: Attempt): void {

@@ -1,9 +1,10 @@
 import { FIXED_BYTES } from '../../message/batch.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MAX_PROPERTIES_BYTES } from '../../message/properties.js'
+import { turnKeysOf } from './content.js'
 import type { PublishTable } from './publish-table.js'
 import { mayShareNumber } from './sequence.js'
-import type { AutoBatchSettings, Labels, SendContent } from './types.js'
+import type { ListSettings, SendContent } from './types.js'
 
 /**
  * The header of a list has the keys of all its messages. This many UTF-16 units of them take at most half of its room.
@@ -12,6 +13,8 @@ const MAX_KEYS_UNITS = MAX_PROPERTIES_BYTES / 2 / 3
 
 /** Entries of a batch that go to one queue in one request. */
 export interface AutoList {
+  /** Its position among the lists of its batch. */
+  readonly index: number
   readonly mq: MessageQueue
   /** Its first message. The others are alike in all that the header has. */
   readonly first: SendContent
@@ -24,11 +27,11 @@ export interface AutoList {
   readonly entries: number[]
   keys: string
   bytes: number
+  /** The broker gives it to all messages. It is that of the youngest, so that none is born before its call. */
+  bornTimestampMs: number
 }
 
-/**
- * Sorts the entries of one batch into lists, for `autoBatch` (`client/producer/ProduceAccumulator.java#AggregateKey`).
- */
+/** Sorts the entries of one batch into lists (`client/producer/ProduceAccumulator.java#AggregateKey`). */
 export class AutoLists {
   /** In the order in which they leave. */
   readonly all: AutoList[] = []
@@ -36,24 +39,37 @@ export class AutoLists {
   mayWait = true
   /** Whether the list of the last entry has room for another one like it. */
   isFilling = false
+  /** Whether the later sends of a key have to wait for one of these lists. */
+  hasKeys = false
+  readonly #settings: ListSettings
   readonly #table: PublishTable
-  readonly #maxMessages: number
-  /** Brokers apply their limit for one message to a list. */
-  readonly #maxBytes: number
+  readonly #brokerMaxBytes: number
   /** By the key of a queue, its last list. Only that may grow, or sends would overtake each other. */
   readonly #lastOfQueue = new Map<string, AutoList>()
-  /** By topic, the lists of the sends for which any queue will do. */
-  readonly #ofTopic = new Map<string, AutoList[]>()
+  /** The lists of the sends that keep no order: by topic if any queue will do, and otherwise by the key of a queue. */
+  readonly #unordered = new Map<string, AutoList[]>()
 
-  constructor(settings: AutoBatchSettings, table: PublishTable) {
+  /** @param addedProperties are appended to those of each message */
+  constructor(
+    settings: ListSettings,
+    table: PublishTable,
+    brokerMaxBytes: number,
+    readonly addedProperties: Buffer
+  ) {
+    this.#settings = settings
     this.#table = table
-    this.#maxMessages = settings.batchMaxMessages
-    this.#maxBytes = Math.min(settings.batchMaxBytes, settings.maxMessageSize)
+    this.#brokerMaxBytes = brokerMaxBytes
   }
 
   /** Whether a later send to this queue must not leave before these. */
   precede(mq: MessageQueue): boolean {
     return this.#lastOfQueue.has(mq.key)
+  }
+
+  /** Whether {@link add} would put a send with a fixed queue into this list. */
+  wouldAddTo(list: AutoList, content: SendContent, series: number, payloadBytes: number): boolean {
+    const isLast = this.#lastOfQueue.get(list.mq.key) === list
+    return isLast && isAlike(list, content, series) && this.#hasRoom(list, content, payloadBytes)
   }
 
   add(
@@ -64,45 +80,73 @@ export class AutoLists {
     series: number,
     payloadBytes: number
   ): AutoList {
-    const labels = content.labels!
-    const bytes = FIXED_BYTES + payloadBytes
-    const takesAnyQueue = mayMove && content.priority === undefined
-    let list = takesAnyQueue ? this.#lastAlike(content, series) : this.#lastOfQueue.get(mq.key)
-    if (list === undefined || !isAlike(list, content, series) || !this.#hasRoom(list, bytes, labels)) {
-      list = this.#begin(mq, takesAnyQueue, content, series)
-    }
+    const { keys } = content.labels!
+    const list =
+      mayMove && content.priority === undefined
+        ? this.#unorderedFor(mq, content, series, payloadBytes)
+        : this.#orderedFor(mq, content, series, payloadBytes)
     list.entries.push(entry)
-    list.bytes += bytes
-    if (list.isLabelled && labels.keys !== undefined) list.keys += ` ${labels.keys}`
-    this.isFilling = this.#hasRoom(list, bytes, labels)
+    list.bytes += this.#listedBytes(payloadBytes)
+    list.bornTimestampMs = Math.max(list.bornTimestampMs, content.bornTimestampMs)
+    if (list.isLabelled && keys !== undefined) list.keys += ` ${keys}`
+    this.isFilling = this.#hasRoom(list, content, payloadBytes)
     this.mayWait &&= this.isFilling
     return list
   }
 
-  #lastAlike(content: SendContent, series: number): AutoList | undefined {
-    const lists = this.#ofTopic.get(content.topic) ?? []
-    for (let index = lists.length - 1; index >= 0; index--)
-      if (isAlike(lists[index]!, content, series)) return lists[index]
-    return undefined
-  }
-
-  #hasRoom(list: AutoList, bytes: number, { keys }: Labels): boolean {
-    const hasRoomForKeys = !list.isLabelled || keys === undefined || list.keys.length + keys.length < MAX_KEYS_UNITS
-    return hasRoomForKeys && list.entries.length < this.#maxMessages && list.bytes + bytes <= this.#maxBytes
-  }
-
-  #begin(given: MessageQueue, takesAnyQueue: boolean, first: SendContent, series: number): AutoList {
-    const { topic } = first
-    const info = this.#table.get(topic)
-    // Lists take their own turns over the queues. By their first messages, lists of equal length could all go to one.
-    const mq =
-      takesAnyQueue && info !== undefined ? info.lowestOn(info.selectOn(this.#table.brokerNameOf(given))) : given
-    const list = { mq, first, series, isLabelled: info?.splitsBatches !== true, entries: [], keys: '', bytes: 0 }
-    this.all.push(list)
-    if (!takesAnyQueue) this.#lastOfQueue.set(mq.key, list)
-    else if (this.#ofTopic.get(topic)?.push(list) === undefined) this.#ofTopic.set(topic, [list])
+  #orderedFor(mq: MessageQueue, content: SendContent, series: number, payloadBytes: number): AutoList {
+    this.hasKeys ||= turnKeysOf(content) !== undefined
+    const last = this.#lastOfQueue.get(mq.key)
+    if (last !== undefined && this.wouldAddTo(last, content, series, payloadBytes)) return last
+    const list = this.#begin(mq, content, series)
+    this.#lastOfQueue.set(mq.key, list)
     return list
   }
+
+  #unorderedFor(mq: MessageQueue, content: SendContent, series: number, payloadBytes: number): AutoList {
+    const { fillsOneQueue } = this.#settings
+    const name = fillsOneQueue ? content.topic : mq.key
+    const lists = this.#unordered.get(name)
+    const last = lists === undefined ? undefined : lastAlike(lists, content, series)
+    if (last !== undefined && this.#hasRoom(last, content, payloadBytes)) return last
+    const list = this.#begin(fillsOneQueue ? this.#nextQueueBeside(mq) : mq, content, series)
+    if (lists === undefined) this.#unordered.set(name, [list])
+    else lists.push(list)
+    return list
+  }
+
+  /** Lists take their own turns over the queues. By their first messages, lists of equal length could all go to one. */
+  #nextQueueBeside(mq: MessageQueue): MessageQueue {
+    const info = this.#table.get(mq.topic)
+    return info?.lowestOn(info.selectOn(this.#table.brokerNameOf(mq))) ?? mq
+  }
+
+  #listedBytes(payloadBytes: number): number {
+    return FIXED_BYTES + payloadBytes + this.addedProperties.length
+  }
+
+  #hasRoom(list: AutoList, content: SendContent, payloadBytes: number): boolean {
+    const { maxMessages, maxBytes, maxKeyedBytes } = this.#settings
+    const { keys } = content.labels!
+    if (list.isLabelled && keys !== undefined && list.keys.length + keys.length >= MAX_KEYS_UNITS) return false
+    const limit = Math.min(turnKeysOf(content) === undefined ? maxBytes : maxKeyedBytes, this.#brokerMaxBytes)
+    return list.entries.length < maxMessages && list.bytes + this.#listedBytes(payloadBytes) <= limit
+  }
+
+  #begin(mq: MessageQueue, first: SendContent, series: number): AutoList {
+    const isLabelled = this.#settings.isAutoBatch && this.#table.get(first.topic)?.splitsBatches !== true
+    const index = this.all.length
+    const list = { index, mq, first, series, isLabelled, entries: [], keys: '', bytes: 0, bornTimestampMs: 0 }
+    this.all.push(list)
+    return list
+  }
+}
+
+function lastAlike(lists: readonly AutoList[], content: SendContent, series: number): AutoList | undefined {
+  for (let index = lists.length - 1; index >= 0; index--) {
+    if (isAlike(lists[index]!, content, series)) return lists[index]
+  }
+  return undefined
 }
 
 function isAlike(list: AutoList, content: SendContent, series: number): boolean {

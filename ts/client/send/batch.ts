@@ -1,11 +1,11 @@
 import { type AbortListener, listenToAbort, stopListening } from '../../abort-listeners.js'
-import { ConnectionError, type RocketMQError } from '../../errors.js'
+import { ConnectionError, type RocketMQError, asRocketMQError } from '../../errors.js'
 import { uniqueId } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { readEntry } from '../../remoting/send-entries.js'
 import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from '../../remoting/types.js'
-import { timers } from '../../timers.js'
+import { SOON, timers } from '../../timers.js'
 import type { AutoLists } from './auto-lists.js'
 import { contentOfEntry } from './content.js'
 import { ListRequests } from './list-requests.js'
@@ -32,6 +32,8 @@ export interface Terms {
   /** Of this attempt. */
   readonly requestMs: number
   readonly isBulk: boolean
+  /** Whether the attempt has all the time that its send has left. */
+  readonly hasAllTime: boolean
 }
 
 /**
@@ -40,8 +42,9 @@ export interface Terms {
  */
 export class Batch implements RequestWaiter, AbortListener {
   readonly address: string
-  readonly timeoutMs: number
-  readonly requestMs: number
+  /** The longest and the shortest time of its attempts. Only in lists can they differ. */
+  requestMs: number
+  shortestMs: number
   readonly isPatient: boolean
   readonly window: Window
   count = 0
@@ -50,6 +53,10 @@ export class Batch implements RequestWaiter, AbortListener {
   readonly #sender: Sender
   readonly #outlet: Outlet
   readonly #slabs: Slabs
+  readonly #timeoutMs: number
+  /** Whether its attempts may have different times, because each send can time out by itself. */
+  readonly #mixesTimes: boolean
+  #shortestTimer: NodeJS.Timeout | undefined
   /** By entry; those from `count` on are unused. One-way sends have none. */
   #slots = spareSlots.take() ?? []
   /** Undefined once it is released. */
@@ -64,8 +71,9 @@ export class Batch implements RequestWaiter, AbortListener {
   #onewayBytes = 0
   #startMs: number | undefined
   #isShared = false
-  /** Of its request, unless that has lists. */
+  /** Of its requests, unless RPC hooks have seen those. */
   #token: number | undefined
+  #listRequests: ListRequests | undefined
   #transfer: Transfer | undefined
   #outcome: TransferOutcome = 'lost'
 
@@ -78,8 +86,9 @@ export class Batch implements RequestWaiter, AbortListener {
     readonly lists?: AutoLists
   ) {
     this.address = terms.address
-    this.timeoutMs = terms.timeoutMs
-    this.requestMs = terms.requestMs
+    this.#timeoutMs = terms.timeoutMs
+    this.requestMs = this.shortestMs = terms.requestMs
+    this.#mixesTimes = lists !== undefined && terms.hasAllTime && !terms.isBulk
     this.isPatient = terms.isBulk
     this.window = sender.instance.windows.of(terms.address)
     this.#sender = sender
@@ -99,13 +108,13 @@ export class Batch implements RequestWaiter, AbortListener {
   }
 
   /** Whether an attempt has the same broker and limits, and finds room. */
-  takes({ address, timeoutMs, requestMs, isBulk }: Terms, bytes: number): boolean {
-    const isAlike = address === this.address && timeoutMs === this.timeoutMs && requestMs === this.requestMs
-    return isAlike && isBulk === this.isPatient && this.#slab!.hasRoom(bytes)
+  takes({ address, timeoutMs, requestMs, isBulk, hasAllTime }: Terms, bytes: number): boolean {
+    if (address !== this.address || isBulk !== this.isPatient || !this.#slab!.hasRoom(bytes)) return false
+    return this.#mixesTimes ? hasAllTime : timeoutMs === this.#timeoutMs && requestMs === this.requestMs
   }
 
   /** @param topic its name on the wire */
-  write(topic: string, mq: MessageQueue, mayMove: boolean, content: SendContent, series: number): Slot {
+  write(topic: string, mq: MessageQueue, mayMove: boolean, content: SendContent, series: number, terms: Terms): Slot {
     const slab = this.#slab!
     const start = slab.used
     slab.used = slab.write(start, topic, mq.queueId, content, series)
@@ -113,6 +122,10 @@ export class Batch implements RequestWaiter, AbortListener {
     const slot = (this.#slots[entry] ??= new Slot(mq))
     slot.list = this.lists?.add(entry, mq, mayMove, content, series, slab.payloadBytes(start))
     slot.fill(slot.list?.mq ?? mq, content, start)
+    slot.timeoutMs = terms.timeoutMs
+    slot.requestMs = terms.requestMs
+    this.requestMs = Math.max(this.requestMs, terms.requestMs)
+    this.shortestMs = Math.min(this.shortestMs, terms.requestMs)
     this.needsCompression ||= content.compress
     return slot
   }
@@ -148,6 +161,7 @@ export class Batch implements RequestWaiter, AbortListener {
     // The send that opened it may have failed while it was written, as with a body that was transferred meanwhile.
     if (this.count === 0) return this.#finish()
     this.#transmit(slab, this.requestMs - heldMs)
+    this.#watchShortest()
     // The socket usually takes one-way sends at once.
     if (!this.isEnded) this.#transfer = this.window.begin(end - this.#start)
     if (this.#signals?.some(({ aborted }) => aborted) === true) this.handleAbort()
@@ -179,14 +193,13 @@ export class Batch implements RequestWaiter, AbortListener {
 
   /** One of its signals has fired. The request may have left, so those sends stay in their slots. */
   handleAbort(): void {
-    const { instance } = this.#sender
     for (let entry = 0; entry < this.count; entry++) {
       const slot = this.#slots[entry]
       if (slot?.signal?.aborted !== true) continue
       if (!isSend(slot.recipient)) this.#sendOf(slot).handleAbort()
       if (this.#token === undefined) continue
       slot.signal = undefined
-      instance.remoting.withdraw(instance.sendAddress(this.address), this.#token, entry)
+      this.#withdraw(entry)
     }
   }
 
@@ -207,8 +220,13 @@ export class Batch implements RequestWaiter, AbortListener {
     const slot = this.#slots[entry]!
     const { recipient, mq, serial, bodyBytes, charge, observer } = slot
     if (this.#outcome !== 'overloaded') this.#outcome = 'stored'
+    if (!this.#isShared) this.#outlet.listSupport.noteStored(result)
     const mayRetry = result.sendStatus !== SendStatus.SEND_OK && sender.settings.retryAnotherBrokerWhenNotStoreOK
-    if (isSend(recipient) || mayRetry) return this.takeOut(entry).onStored(result, wireBytes)
+    if (mayRetry) return this.takeOut(entry).onStored(result, wireBytes)
+    if (isSend(recipient)) {
+      this.#end(slot)
+      return recipient.onStored(result, wireBytes)
+    }
     const { trace } = slot
     if (slot.hasDeduplicationId) noteChecked(result)
     // Before any code of the application runs, which could abort it.
@@ -247,6 +265,19 @@ export class Batch implements RequestWaiter, AbortListener {
     this.#endOneways()
   }
 
+  /** Gives entries to the connection. Returns the token of their requests, or undefined if the waiter is told of a failure. */
+  submitEntries(entries: Buffer, leftMs: number, waiter: RequestWaiter): number | undefined {
+    const { instance } = this.#sender
+    const to = instance.sendAddress(this.address)
+    try {
+      return instance.remoting.send(to, this.#outlet.template, entries, leftMs, this.#isShared, waiter)
+    } catch (error) {
+      // The connections were closed while the batch was open.
+      void SOON.then(() => waiter.onFailed(ALL_ENTRIES, asRocketMQError(error)))
+      return undefined
+    }
+  }
+
   /** Removes an entry. The caller gives the returned send its outcome. */
   takeOut(entry: number): Send {
     const slot = this.#slots[entry]!
@@ -269,8 +300,10 @@ export class Batch implements RequestWaiter, AbortListener {
 
   #transmit(slab: Slab, leftMs: number): void {
     const { instance, onewayAddresses } = this.#sender
-    if (this.lists !== undefined) {
-      return new ListRequests(this.#sender, this.#outlet, this, this.lists.all).submit(slab, leftMs)
+    if (this.lists !== undefined && (this.lists.all.length < this.count || this.#sender.lists!.isAutoBatch)) {
+      this.#listRequests = new ListRequests(this.#sender, this.#outlet, this, this.lists)
+      this.#token = this.#listRequests.submit(slab, leftMs)
+      return
     }
     const to = instance.sendAddress(this.address)
     const entries = slab.bytes.subarray(this.#start, slab.used)
@@ -280,7 +313,40 @@ export class Batch implements RequestWaiter, AbortListener {
       return instance.remoting.sendOneway(to, template, entries, this)
     }
     this.#isShared = this.#outlet.sharesFrames(this.address)
-    this.#token = instance.remoting.send(to, template, entries, leftMs, this.#isShared, this)
+    this.#token = this.submitEntries(entries, leftMs, this)
+  }
+
+  /** Takes the request of an entry back, if that still waits for its connection. */
+  #withdraw(entry: number): void {
+    if (this.#token === undefined) return
+    const { instance } = this.#sender
+    const request = this.#listRequests?.withdraw(this.#slots[entry]!.list!) ?? entry
+    instance.remoting.withdraw(instance.sendAddress(this.address), this.#token, request)
+  }
+
+  /** The connection times only the whole request, so the sends that have less time need a timer. */
+  #watchShortest(): void {
+    if (this.shortestMs === this.requestMs || this.isEnded) return
+    // If the event loop was blocked, responses that have come in time are read first.
+    const expire = (): void => void timers.setImmediate(() => this.#expireShortest())
+    this.#shortestTimer = timers.setTimeout(expire, Math.max(0, this.shortestMs - this.#spentMs))
+  }
+
+  #expireShortest(): void {
+    const dueMs = Math.max(this.shortestMs, this.#spentMs)
+    this.shortestMs = this.requestMs
+    for (const entry of this.#openEntries()) {
+      const slot = this.#slots[entry]!
+      if (slot.requestMs === this.requestMs) continue
+      if (slot.requestMs > dueMs) {
+        this.shortestMs = Math.min(this.shortestMs, slot.requestMs)
+        continue
+      }
+      slot.requestMs = this.requestMs
+      this.#withdraw(entry)
+      this.#sendOf(slot).expire()
+    }
+    this.#watchShortest()
   }
 
   #openEntries(): number[] {
@@ -291,16 +357,16 @@ export class Batch implements RequestWaiter, AbortListener {
 
   /** Gives the send of a slot state of its own, if it has none yet. */
   #sendOf(slot: Slot): Send {
-    const { recipient, signal, observer, trace, bulk } = slot
+    const { recipient, timeoutMs, signal, observer, trace, bulk } = slot
     if (isSend(recipient)) return recipient
-    const plan = { timeoutMs: this.timeoutMs, signal, observer, trace, bulk }
+    const plan = { timeoutMs, signal, observer, trace, bulk }
     const content = slot.content ?? this.#readBack(slot)
     return (slot.recipient = Send.inFlight(this.#sender, content, plan, slot, recipient!, this.address, this.#spentMs))
   }
 
   #readBack(slot: Slot): SendContent {
     const written = readEntry(this.#movedEntries ?? this.#slab!.bytes, slot.start)
-    return contentOfEntry({ ...written, topic: slot.mq.topic }, slot, slot.charge !== 'single')
+    return contentOfEntry({ ...written, topic: slot.mq.topic }, slot, slot.mayCombine)
   }
 
   #end(slot: Slot): void {
@@ -311,6 +377,7 @@ export class Batch implements RequestWaiter, AbortListener {
   }
 
   #finish(): void {
+    if (this.#shortestTimer !== undefined) timers.clearTimeout(this.#shortestTimer)
     if (this.#transfer !== undefined) this.window.end(this.#transfer, this.#outcome)
     this.#releaseSlab()
     for (const signal of this.#signals ?? []) stopListening(signal, this)

@@ -58,6 +58,13 @@ export class Bulk {
     this.failure = error
   }
 
+  /** The messages of the send with this error are sent again in another form. */
+  forget(error: unknown): void {
+    if (error !== this.failure) return
+    this.failure = undefined
+    this.#failedSerial = Infinity
+  }
+
   hasFailedBefore(serial: number): boolean {
     return this.#failedSerial < serial
   }

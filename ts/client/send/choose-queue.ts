@@ -22,9 +22,11 @@ export function fixedQueue(
   return orderingKey === undefined ? undefined : info.queueOfKey(orderingKey)
 }
 
-/** The next round-robin queue for a first attempt, on a healthy master if there is one. */
+/** The next round-robin queue for a first attempt. It prefers a healthy master, and among those one with room. */
 export function nextQueue(sender: Sender, info: TopicPublishInfo): MessageQueue {
-  const healthy = sender.instance.health.areAllHealthy ? undefined : nextHealthy(sender, info, () => true)
+  const { health, windows } = sender.instance
+  const withRoom = windows.mayHaveBusy ? nextWithRoom(sender, info) : undefined
+  const healthy = withRoom ?? (health.areAllHealthy ? undefined : nextHealthy(sender, info, () => true))
   return healthy ?? sender.faults?.selectAmong(info) ?? info.selectOneMessageQueue()
 }
 
@@ -37,6 +39,11 @@ export function queueOfRetry(sender: Sender, info: TopicPublishInfo, attempts: F
     nextHealthy(sender, info, () => true) ??
     info.selectOneMessageQueue(last)
   )
+}
+
+function nextWithRoom(sender: Sender, info: TopicPublishInfo): MessageQueue | undefined {
+  const { windows, routes } = sender.instance
+  return nextHealthy(sender, info, name => !windows.isFull(routes.masterAddress(name)))
 }
 
 function nextHealthy(

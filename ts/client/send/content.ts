@@ -131,10 +131,15 @@ export function toKeep(content: SendContent, { isBodyBorrowed }: SendPlan): Send
   return isBodyBorrowed === true && typeof body !== 'string' ? { ...content, body: Buffer.from(body) } : content
 }
 
-/** What a send keeps its order by. A lite topic takes the place of the message's own key. */
-export function keyOf({ batch, liteTopic, orderingKey }: SendContent): string | undefined {
-  if (batch) return orderingKey === undefined ? undefined : ANY_KEY
-  return liteTopic ?? orderingKey
+/** The keys whose order a send keeps. A lite topic takes the place of the message's own key. */
+export function turnKeysOf({ turnKeys, liteTopic, orderingKey }: SendContent): SendContent['turnKeys'] {
+  return turnKeys ?? liteTopic ?? orderingKey
+}
+
+/** The same as one value, where a list with several keys counts as having all. */
+export function keyOf(content: SendContent): string | undefined {
+  const keys = turnKeysOf(content)
+  return typeof keys === 'object' ? ANY_KEY : keys
 }
 
 /** Whether it is the half message of a transaction for a lite topic. */
@@ -149,6 +154,11 @@ export function isLiteHalf({ liteTopic, sysFlag }: SendContent): boolean {
 export function withCompressed(content: SendContent, compressed: Buffer): SendContent {
   if (compressed.length < content.bodyBytes)
     return { ...content, body: compressed, bodyBytes: compressed.length, compress: false }
+  return withoutCompression(content)
+}
+
+/** The content of a message that was marked for compression, and is sent as it is. */
+export function withoutCompression(content: SendContent): SendContent {
   return { ...content, sysFlag: content.sysFlag & ~COMPRESSION_FLAGS, compress: false }
 }
 

@@ -60,6 +60,11 @@ export function unsentError(
     : new TimeoutError(text, timeoutMs)
 }
 
+/** The error of a send whose time has ended before that of the request which it shares. */
+export function unansweredError(address: string, timeoutMs: number): TimeoutError {
+  return new TimeoutError(`no response from ${address} within ${timeoutMs} ms`, timeoutMs, { address })
+}
+
 /** The error for a send that timed out while it waited for its topic's type. */
 export function unknownTypeError(topic: string, timeoutMs: number): TimeoutError {
   const text = `the send to topic ${topic} was not dispatched within ${timeoutMs} ms: no broker has told whether the topic has priorities`

@@ -1,4 +1,4 @@
-/** The key of a batch, which may have several. */
+/** The key of a list that has several. */
 export const ANY_KEY = ''
 
 /** Whether two sends have to keep their order by their keys. */

@@ -1,15 +1,14 @@
 import { type RocketMQError, hasCause, isOverRate } from '../../errors.js'
 import { Heap } from '../../heap.js'
 import { timers } from '../../timers.js'
+import type { AutoList } from './auto-lists.js'
 import { Flight, sharesKey } from './flight.js'
+import { type KeyedSend, KeyTurns } from './key-turns.js'
 import type { RetryTimer } from './retry-timer.js'
 import { Sequence } from './sequence.js'
 
 /** A send with state of its own, as its line sees it. */
-export interface LineSend {
-  /** Its position in the order of the calls. */
-  readonly serial: number
-  readonly isEnded: boolean
+export interface LineSend extends KeyedSend {
   /** Whether it stays in this line through failures. Other sends are retried elsewhere, and only wait for their turn here. */
   readonly keepsPlace: boolean
   readonly isBulk: boolean
@@ -21,12 +20,14 @@ export interface LineSend {
   readonly key: string | undefined
   /** Set once a later send with its key has been stored. Another attempt would put it behind that one. */
   isOvertaken: boolean
-  /** Whether it has to wait until the earlier sends with its key have ended, because the broker may reorder them. */
-  readonly needsTurn: boolean
   /** Returns whether it can go. Otherwise it gets what it lacks, and then calls {@link Line.advance}. */
   prepare(): boolean
-  /** Its turn has come. If it keeps its place, it is in flight until {@link Line.attemptEnded}. */
-  go(isProbe: boolean): void
+  /**
+   * Its turn has come. If it keeps its place, it is in flight until {@link Line.attemptEnded}.
+   *
+   * @param joined the list that it may only leave in, because that has earlier sends with its key
+   */
+  go(isProbe: boolean, joined?: AutoList): void
   /** It is no longer in this line, and goes as soon as it can. */
   leaveLine(): void
   /** Fails it, because the broker is unavailable and the producer shuts down. */
@@ -44,7 +45,8 @@ type State = 'flowing' | 'paused' | 'probing' | 'resuming'
 /**
  * Owns the order of the sends to one queue. They share a connection, and our broker stores them in that order, so
  * normally all are in flight together and the line only counts them. It holds those that have to wait: for their own
- * compression, for earlier sends, for the window or a quota, or for the broker.
+ * compression, for earlier sends, for the window or a quota, or for the broker. On other brokers, the sends of a key
+ * also wait for each other ({@link KeyTurns}).
  *
  * Sends that have no queue yet wait in a line of their topic, by the same rules.
  */
@@ -61,8 +63,7 @@ export class Line {
   #state: State = 'flowing'
   /** Those that end while they wait stay in here until they are first. */
   readonly #waiting = new Heap<LineSend>((a, b) => a.serial < b.serial)
-  /** By key, the send that has the turn and then those that wait for it. */
-  #turns: Map<string, Set<LineSend>> | undefined
+  readonly #turns = new KeyTurns(this.#waiting)
   /** Only those that keep their place. */
   readonly #flight = new Flight()
   /** False while only bulk sends wait, which saves a search. */
@@ -82,9 +83,9 @@ export class Line {
   }
 
   /** Whether a new send may leave without entering the line. */
-  lets(address: string, keepsPlace: boolean): boolean {
+  lets(address: string, keepsPlace: boolean, hasKey: boolean): boolean {
     if (this.#isRecovering) return !keepsPlace
-    if (this.#isAdvancing || this.#waiting.first !== undefined || this.#turns !== undefined) return false
+    if (this.#isAdvancing || this.#waiting.first !== undefined || (hasKey && !this.#turns.isEmpty)) return false
     return !keepsPlace || this.#mayUse(address)
   }
 
@@ -135,9 +136,8 @@ export class Line {
     }
     this.#mayHaveSingles ||= !send.isBulk
     this.#waiting.push(send)
-    // Turns are given out again in call order. Otherwise this send could wait for a later one.
-    for (const [, ...followers] of this.#turns?.values() ?? []) for (const each of followers) this.#waiting.push(each)
-    this.#turns = undefined
+    // They wait for the broker now, and have to fail with the others if it stays away.
+    this.#turns.returnAll()
     if (wasFlowing) this.#dismissOthers()
     this.advance()
   }
@@ -151,15 +151,14 @@ export class Line {
       this.resumedAtMs = timers.now()
       this.#overtake(serial, key)
     }
-    if (!this.#flight.isEmpty) return
-    this.sequence.restart()
-    this.advance()
+    const hadTurn = this.#turns.attemptEnded(serial)
+    if (this.#flight.isEmpty) this.sequence.restart()
+    if (this.#flight.isEmpty || hadTurn) this.advance()
   }
 
   /** A send has succeeded or failed for good. */
   ended(send: LineSend): void {
-    const turn = send.key === undefined ? undefined : this.#turns?.get(send.key)
-    if (turn !== undefined) this.#endTurn(turn, send)
+    this.#turns.ended(send)
     this.advance()
   }
 
@@ -175,9 +174,11 @@ export class Line {
     if (this.#isAdvancing) return
     this.#isAdvancing = true
     for (let send; (send = this.#next()) !== undefined;) {
-      if (!this.#takeTurn(send)) continue
-      if (send.keepsPlace) this.#flight.add(send.serial, send.key, send.address)
-      send.go(this.#state === 'probing')
+      if (this.#turns.holds(send)) continue
+      const joined = this.#turns.take(send)
+      // A send that has its turn can overtake no other with its key.
+      if (send.keepsPlace) this.#flight.add(send.serial, send.needsTurn ? undefined : send.key, send.address)
+      send.go(this.#state === 'probing', joined)
     }
     this.#isAdvancing = false
   }
@@ -201,7 +202,7 @@ export class Line {
   }
 
   #mayGo(send: LineSend): boolean {
-    return send.prepare() && (!send.keepsPlace || this.#mayUse(send.address))
+    return send.prepare() && (!send.keepsPlace || this.#mayUse(send.address)) && !this.#turns.blocks(send)
   }
 
   /**
@@ -260,27 +261,4 @@ export class Line {
     while (this.#first() !== undefined) all.push(this.#waiting.shift()!)
     return all
   }
-
-  /** Returns false if the send has to wait for another with its key. */
-  #takeTurn(send: LineSend): boolean {
-    if (send.key === undefined) return true
-    const turn = this.#turns?.get(send.key)
-    if (turn !== undefined) return firstOf(turn.add(send)) === send
-    if (send.needsTurn) (this.#turns ??= new Map()).set(send.key, new Set([send]))
-    return true
-  }
-
-  #endTurn(turn: Set<LineSend>, send: LineSend): void {
-    const hadTurn = firstOf(turn) === send
-    turn.delete(send)
-    if (!hadTurn) return
-    if (turn.size > 0 && send.needsTurn) return this.#waiting.push(firstOf(turn))
-    for (const follower of turn) this.#waiting.push(follower)
-    this.#turns!.delete(send.key!)
-    if (this.#turns!.size === 0) this.#turns = undefined
-  }
-}
-
-function firstOf(turn: ReadonlySet<LineSend>): LineSend {
-  return turn.values().next().value!
 }

@@ -1,16 +1,16 @@
 import { BrokerError, ProtocolError, type RocketMQError, asRocketMQError } from '../../errors.js'
 import { emptyEncoder } from '../../message/batch.js'
-import { Message, putUnchecked } from '../../message/message.js'
-import { uniqueId } from '../../message/message-id.js'
-import { KEY_SEPARATOR, MessageConst } from '../../message/properties.js'
-import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { nextUniqueCount, uniqueId, uniqueIdHead } from '../../message/message-id.js'
+import { KEY_SEPARATOR, MessageConst, encodeProperty } from '../../message/properties.js'
+import { ResponseCode } from '../../remoting/request-code.js'
 import { EntryBuffer, entryBytesAtMost } from '../../remoting/send-entries.js'
-import { sendRequest } from '../../remoting/send-header.js'
+import { sendCodeOf, sendRequest } from '../../remoting/send-header.js'
 import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from '../../remoting/types.js'
 import { SOON } from '../../timers.js'
-import type { AutoList } from './auto-lists.js'
+import type { AutoList, AutoLists } from './auto-lists.js'
 import type { Batch } from './batch.js'
-import { contentOfList, listFor } from './content.js'
+import { listFor } from './content.js'
+import { isListRefusal } from './list-support.js'
 import type { Outcome } from './outcome.js'
 import type { Outlet } from './outlet.js'
 import { partOf, readSendResult, resultOf } from './response.js'
@@ -21,20 +21,24 @@ import type { SendContent } from './types.js'
 
 const spares = new Spares<EntryBuffer>()
 
-/** Sends a batch as the lists of `autoBatch`, and gives each of its entries its part of their outcomes. */
+/** Sends a batch as its automatic lists, and gives each of its entries its part of their outcomes. */
 export class ListRequests implements RequestWaiter {
   readonly #sender: Sender
   readonly #outlet: Outlet
   readonly #batch: Batch
   readonly #lists: readonly AutoList[]
-  /** The unique id of each list. */
-  readonly #ids: string[] = []
+  readonly #addedProperties: Buffer
+  readonly #isAutoBatch: boolean
+  /** Those that were taken back from the connection, if they had not left, because one of their sends has ended. */
+  #withdrawn: Set<AutoList> | undefined
 
-  constructor(sender: Sender, outlet: Outlet, batch: Batch, lists: readonly AutoList[]) {
+  constructor(sender: Sender, outlet: Outlet, batch: Batch, lists: AutoLists) {
     this.#sender = sender
     this.#outlet = outlet
     this.#batch = batch
-    this.#lists = lists
+    this.#lists = lists.all
+    this.#addedProperties = lists.addedProperties
+    this.#isAutoBatch = sender.lists!.isAutoBatch
   }
 
   get isEnded(): boolean {
@@ -45,36 +49,50 @@ export class ListRequests implements RequestWaiter {
     return this.#batch.isPatient
   }
 
-  submit(slab: EntryBuffer, requestMs: number): void {
+  /** Returns the token of the requests, unless RPC hooks see them. */
+  submit(slab: EntryBuffer, requestMs: number): number | undefined {
     const { instance, table } = this.#sender
-    const to = instance.sendAddress(this.#batch.address)
-    if (instance.remoting.hasHooks) return this.#submitToHooks(slab, to, requestMs)
+    if (instance.remoting.hasHooks) {
+      this.#submitToHooks(slab, instance.sendAddress(this.#batch.address), requestMs)
+      return undefined
+    }
     let out = spares.take() ?? new EntryBuffer(slab.bytes.length)
     let end = 0
-    for (const [index, list] of this.#lists.entries()) {
+    for (const list of this.#lists) {
+      if (this.#isSingle(list)) {
+        const { start } = this.#batch.slotOf(list.entries[0]!)
+        out = withRoom(out, end, slab.entryBytes(start))
+        end += slab.copyTo(out.bytes, end, start)
+        continue
+      }
       const topic = table.wireTopic(list.mq.topic)
-      const content = this.#contentOf(index, list, this.#bodyOf(list, slab))
+      const content = this.#contentOf(list, this.#bodyOf(list, slab))
       out = withRoom(out, end, entryBytesAtMost(topic, content))
       end = out.write(end, topic, list.mq.queueId, content, list.series)
     }
-    try {
-      instance.remoting.send(to, this.#outlet.template, out.bytes.subarray(0, end), requestMs, false, this)
-    } catch (error) {
-      // The connections were closed while the lists were open.
-      void SOON.then(() => this.onFailed(ALL_ENTRIES, asRocketMQError(error)))
-    }
+    const token = this.#batch.submitEntries(out.bytes.subarray(0, end), requestMs, this)
     spares.add(out)
+    return token
+  }
+
+  /** Returns the entry of the request that has to be withdrawn for a send of this list. */
+  withdraw(list: AutoList): number {
+    this.#withdrawn ??= new Set()
+    this.#withdrawn.add(list)
+    return list.index
   }
 
   onSent(index: number, sent: Sent): void {
     const list = this.#lists[index]!
+    if (this.#isSingle(list)) return this.#batch.onSent(list.entries[0]!, sent)
     this.#outlet.quotas.note(list.mq.topic, sent.userWaitMs, sent.topicWaitMs)
-    this.#stored(list, resultOf(sent, list.mq, '', this.#ids[index]!))
+    this.#stored(list, resultOf(sent, list.mq, '', ''))
   }
 
   onResponse(index: number, response: RemotingCommand): void {
     const batch = this.#batch
     const list = this.#lists[index]!
+    if (this.#isSingle(list)) return batch.onResponse(list.entries[0]!, response)
     const { code, remark, extFields } = response
     const sendStatus = sendStatusOf(code)
     if (sendStatus !== undefined) {
@@ -82,18 +100,25 @@ export class ListRequests implements RequestWaiter {
       const result = readSendResult(extFields, sendStatus, list.mq, '')
       return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(list, result)
     }
-    if (code !== ResponseCode.MESSAGE_ILLEGAL || list.entries.length === 1) {
-      for (const entry of list.entries) batch.onResponse(entry, response)
-      return
+    const error = new BrokerError(code, remark, batch.address, sendCodeOf({ ...list.first, batch: true }), extFields)
+    // A broker refuses a whole list for one invalid message too. Ever smaller lists leave that one to fail alone.
+    if (code === ResponseCode.MESSAGE_ILLEGAL || isListRefusal(error)) {
+      this.#outlet.listSupport.noteRefusal(error, list.bytes)
+      return this.#repeat(list, error)
     }
-    // A broker refuses a whole list for one invalid message. The others must not fail with it.
-    const error = new BrokerError(code, remark, batch.address, RequestCode.SEND_BATCH_MESSAGE, extFields)
-    for (const entry of list.entries) batch.takeOut(entry).repeatAlone(error)
+    for (const entry of list.entries) batch.onResponse(entry, response)
   }
 
   onFailed(index: number, error: RocketMQError): void {
     if (index === ALL_ENTRIES) return this.#batch.onFailed(index, error)
-    for (const entry of this.#lists[index]!.entries) this.#batch.onFailed(entry, error)
+    const list = this.#lists[index]!
+    if (error.outage && this.#withdrawn?.has(list) === true) return this.#repeat(list, error)
+    for (const entry of list.entries) this.#batch.onFailed(entry, error)
+  }
+
+  /** Whether it is sent as the message that it has. A topic with queues of type BatchCQ needs Java's batches. */
+  #isSingle({ entries }: AutoList): boolean {
+    return entries.length === 1 && !this.#isAutoBatch
   }
 
   #submitToHooks(slab: EntryBuffer, to: string, timeoutMs: number): void {
@@ -101,7 +126,7 @@ export class ListRequests implements RequestWaiter {
     const { header, template } = this.#outlet
     const lists = this.#lists
     // All are copied first, because a hook may keep its request, or send.
-    const contents = lists.map((list, index) => this.#contentOf(index, list, Buffer.from(this.#bodyOf(list, slab))))
+    const contents = lists.map(list => this.#contentOf(list, Buffer.from(this.#bodyOf(list, slab))))
     for (const [index, list] of lists.entries()) {
       const more = { series: list.series || undefined, timeoutMs }
       const request = sendRequest(header, table.wireQueue(list.mq), contents[index]!, more)
@@ -122,54 +147,74 @@ export class ListRequests implements RequestWaiter {
   /** It is valid until the next list is encoded. */
   #bodyOf({ entries }: AutoList, slab: EntryBuffer): Buffer {
     const encoder = emptyEncoder()
-    for (const entry of entries) slab.appendTo(encoder, this.#batch.slotOf(entry).start)
+    for (const entry of entries) slab.appendTo(encoder, this.#batch.slotOf(entry).start, this.#addedProperties)
     return encoder.written()
   }
 
-  /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
-  #contentOf(index: number, { first, isLabelled, keys }: AutoList, body: Buffer): SendContent {
-    const { instance, settings } = this.#sender
-    const { topic, priority, labels, bornTimestampMs } = first
-    const outer = new Message({ topic, body, priority, waitStoreMsgOK: labels!.waitStoreMsgOK })
-    const distinctKeys = [...new Set(keys.split(KEY_SEPARATOR))].filter(key => key !== '')
-    if (first.orderingKey !== undefined) putUnchecked(outer, MessageConst.SHARDING_KEY, first.orderingKey)
-    if (isLabelled && labels!.tags !== undefined) putUnchecked(outer, MessageConst.TAGS, labels!.tags)
-    if (distinctKeys.length > 0) putUnchecked(outer, MessageConst.KEYS, distinctKeys.join(KEY_SEPARATOR))
-    const content = contentOfList(outer, settings, '', first.deduplicationIds)
-    this.#ids[index] = uniqueId(content.idHead, content.idCount)
-    return listFor(instance.features.of(this.#batch.address), { ...content, bornTimestampMs })
+  #contentOf(list: AutoList, body: Buffer): SendContent {
+    const { first, bornTimestampMs } = list
+    const properties = this.#headerOf(list)
+    const content = { ...first, flag: 0, bornTimestampMs, properties, body, bodyBytes: body.length, batch: true }
+    return listFor(this.#sender.instance.features.latest(this.#batch.address), content)
+  }
+
+  /**
+   * The encoded properties of the request (`ProduceAccumulator.java#MessageAccumulation.batch`). Apache's proxy checks
+   * the type of a topic against them. Only a list with an id of its own can be stored as one message.
+   */
+  #headerOf({ first, isLabelled, keys, bornTimestampMs }: AutoList): string {
+    const { labels, orderingKey, priority } = first
+    const id = this.#isAutoBatch ? uniqueId(uniqueIdHead(bornTimestampMs), nextUniqueCount()) : undefined
+    const distinctKeys = keys === '' ? [] : [...new Set(keys.split(KEY_SEPARATOR))].filter(key => key !== '')
+    return (
+      optional(MessageConst.UNIQ_KEY, id) +
+      optional(MessageConst.WAIT, String(labels!.waitStoreMsgOK)) +
+      optional(MessageConst.PRIORITY, priority?.toString()) +
+      optional(MessageConst.SHARDING_KEY, orderingKey) +
+      optional(MessageConst.TAGS, isLabelled ? labels!.tags : undefined) +
+      optional(MessageConst.KEYS, distinctKeys.length > 0 ? distinctKeys.join(KEY_SEPARATOR) : undefined)
+    )
   }
 
   /**
    * Gives each message its part of the result (`ProduceAccumulator.java#splitSendResults`). A topic with queues of type
-   * BatchCQ stores the list as one message, so its messages share an offset id. Java then returns one result for all;
-   * here
-   * each has its own msgId and queueOffset, as a consumer sees them.
+   * BatchCQ stores the list as one message, so its messages share an offset id. Java then returns one result for all.
+   * Here each has its own msgId and queueOffset, as a consumer sees them.
    *
    * @param result it has a msgId only if the broker returned one, as it does for BatchCQ
    */
   #stored(list: AutoList, result: SendResult): void {
     const { entries, mq } = list
-    const offsetMsgIds = result.msgId === '' ? result.offsetMsgId.split(',') : undefined
-    this.#sender.table.get(mq.topic)?.noteBatch(mq, offsetMsgIds !== undefined)
-    if (offsetMsgIds === undefined && !list.isLabelled) {
+    const isSplit = result.msgId === ''
+    if (this.#isAutoBatch) this.#sender.table.get(mq.topic)?.noteBatch(mq, isSplit)
+    if (!isSplit && !list.isLabelled) {
       const text = `topic ${mq.topic} was recreated with queues of type BatchCQ on broker ${mq.brokerName}, where no filter or query finds this message: send it again`
       return this.#fail(list, new ProtocolError(text), 'stored')
     }
-    if (offsetMsgIds !== undefined && offsetMsgIds.length !== entries.length) {
+    const offsetMsgIds = result.offsetMsgId.split(',')
+    if (offsetMsgIds.length !== entries.length && offsetMsgIds.length !== 1) {
       const text = `broker ${mq.brokerName} returned ${offsetMsgIds.length} ids for a batch of ${entries.length} messages`
       return this.#fail(list, new ProtocolError(text), 'stored')
     }
     for (let index = 0; index < entries.length; index++) {
       const { idHead, idCount, bodyBytes } = this.#batch.slotOf(entries[index]!)
-      const own = partOf(result, index, uniqueId(idHead, idCount), offsetMsgIds?.[index] ?? result.offsetMsgId)
+      const id = uniqueId(idHead, idCount)
+      const own = partOf(result, index, id, offsetMsgIds[index] ?? result.offsetMsgId, id)
       this.#batch.onStored(entries[index]!, own, bodyBytes)
     }
+  }
+
+  #repeat({ entries }: AutoList, error: RocketMQError): void {
+    for (const entry of entries) this.#batch.takeOut(entry).repeat(error)
   }
 
   #fail({ entries }: AutoList, error: RocketMQError, outcome: Outcome): void {
     for (const entry of entries) this.#batch.takeOut(entry).endAttemptWith(error, outcome)
   }
+}
+
+function optional(name: string, value: string | undefined): string {
+  return value === undefined ? '' : encodeProperty(name, value)
 }
 
 function withRoom(buffer: EntryBuffer, used: number, bytes: number): EntryBuffer {

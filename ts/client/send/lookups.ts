@@ -12,19 +12,19 @@ const BACKGROUND_TIMEOUT_MS = 3_000
  * do. Undefined if nothing is missing. Concurrent lookups of one thing share their request.
  *
  * @param mq undefined while it has no queue
- * @param judgesRetry whether it has to know if the broker keeps the order and recognizes a retry
+ * @param asksForFeatures whether the send has to know what the broker can do, whatever its content is
  */
 export function findMissing(
   { table, instance, settings }: Sender,
   content: SendContent,
   mq: MessageQueue | undefined,
-  judgesRetry: boolean,
+  asksForFeatures: boolean,
   timeoutMs: () => number
 ): (() => Promise<unknown>) | undefined {
   if (mq === undefined) return table.get(content.topic) === undefined ? () => table.find(content.topic) : undefined
   const address = instance.routes.masterAddress(table.brokerNameOf(mq))
   if (address === undefined) return () => table.useMaster(mq)
-  const needsFeatures = judgesRetry || content.batch || content.labels !== undefined || content.timer
+  const needsFeatures = asksForFeatures || content.batch || content.timer
   if (!needsFeatures && content.liteTopic === undefined) return undefined
   const { features } = instance
   const known = features.of(address)

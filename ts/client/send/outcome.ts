@@ -22,7 +22,9 @@ export type Outcome = 'notSent' | 'refused' | 'unknown' | 'stored'
 export function outcomeOfError(error: RocketMQError): Outcome {
   if (error instanceof BrokerError) {
     // A proxy responds with SYSTEM_ERROR also if the broker has not answered in time.
-    const isVague = error.responseCode === ResponseCode.SYSTEM_ERROR && error.refusalCause !== 'noQueue'
+    const { responseCode, refusalCause } = error
+    const isVague =
+      responseCode === ResponseCode.SYSTEM_ERROR && refusalCause !== 'noQueue' && refusalCause !== 'tooLarge'
     return (isVague && error.quota === undefined) || isLostForward(error.remark) ? 'unknown' : 'refused'
   }
   if (error instanceof ConnectionError || error instanceof TimeoutError) return error.outage ? 'notSent' : 'unknown'

@@ -3,10 +3,12 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { entryBytesAtMost } from '../../remoting/send-entries.js'
 import type { SendTemplate, SendTemplateFields } from '../../remoting/types.js'
 import { SOON, afterMicrotasks, timers } from '../../timers.js'
-import { AutoLists } from './auto-lists.js'
+import { type AutoList, AutoLists } from './auto-lists.js'
 import { Batch, type Terms } from './batch.js'
+import { ListSupport } from './list-support.js'
 import { QuotaWaits } from './quota-waits.js'
 import type { Sender } from './sender.js'
+import type { Sequence } from './sequence.js'
 import { Slabs } from './slab.js'
 import type { Slot } from './slot.js'
 import type { SendContent } from './types.js'
@@ -14,7 +16,7 @@ import type { SendContent } from './types.js'
 /**
  * A batch leaves at this size, so that the broker works while the rest of the tick's sends are written. Two fit a slab.
  */
-const MAX_BATCH_BYTES = 250 * 1024
+export const MAX_BATCH_BYTES = 250 * 1024
 const MAX_BATCH_ENTRIES = 256
 /** A broker that has nothing to do gets its first batch sooner. */
 const FIRST_BATCH_ENTRIES = 24
@@ -26,11 +28,9 @@ export class Outlet {
   readonly header: SendTemplateFields
   readonly template: SendTemplate
   readonly quotas = new QuotaWaits()
+  readonly listSupport: ListSupport
   readonly #sender: Sender
-  /**
-   * Two batches can be open, each at the end of its own slab: one of single entries, and one with the lists of
-   * `autoBatch`.
-   */
+  /** Two batches can be open, each at the end of its own slab: one of single entries, and one of automatic lists. */
   #open: Batch | undefined
   #openLists: Batch | undefined
   readonly #slabs = new Slabs()
@@ -46,6 +46,7 @@ export class Outlet {
   constructor(sender: Sender, brokerName: string) {
     const { producerGroup, createTopicKey: defaultTopic, defaultTopicQueueNums, unitMode } = sender.settings
     this.#sender = sender
+    this.listSupport = new ListSupport(sender, brokerName)
     const producerId = randomBytes(8).toString('hex')
     this.header = { producerGroup, defaultTopic, defaultTopicQueueNums, brokerName, unitMode, producerId }
     this.template = sender.instance.remoting.sendTemplate(this.header, sender.compressor)
@@ -58,20 +59,27 @@ export class Outlet {
    * @param mayMove whether any queue of this broker will do
    */
   write(terms: Terms, mq: MessageQueue, mayMove: boolean, content: SendContent): Slot {
-    const { address, isBulk } = terms
     const topic = this.#sender.table.wireTopic(mq.topic)
     const bytes = entryBytesAtMost(topic, content)
-    const batch =
-      content.labels === undefined || this.sharesFrames(address)
-        ? this.#batchFor(mq, terms, bytes)
-        : this.#listsFor(terms, bytes)
-    if (mayMove) return batch.write(topic, mq, mayMove, content, 0)
-    const { lines, instance } = this.#sender
-    const { sequence } = lines.of(mq)
-    const slot = batch.write(topic, mq, mayMove, content, sequence.next(instance.features.of(address), isBulk))
+    const isListed = this.#isListed(terms.address, content, bytes)
+    if (!isListed) this.listSupport.noteSingle()
+    const batch = isListed ? this.#listsFor(terms, bytes) : this.#batchFor(mq, terms, bytes)
+    if (mayMove) return batch.write(topic, mq, mayMove, content, 0, terms)
+    const { sequence } = this.#sender.lines.of(mq)
+    const slot = batch.write(topic, mq, mayMove, content, this.#seriesIn(sequence, terms), terms)
     // A list has one number for all its messages.
     if (slot.list === undefined || slot.list.entries.length === 1) sequence.advance()
     return slot
+  }
+
+  /** Whether {@link write} would put an attempt with a fixed queue into this list. */
+  wouldAddTo(list: AutoList, terms: Terms, content: SendContent): boolean {
+    const batch = this.#openLists
+    if (batch === undefined) return false
+    const { table, lines } = this.#sender
+    const bytes = entryBytesAtMost(table.wireTopic(list.mq.topic), content)
+    if (!this.#isListed(terms.address, content, bytes) || !this.#openListsTake(terms, bytes)) return false
+    return batch.lists!.wouldAddTo(list, content, this.#seriesIn(lines.of(list.mq).sequence, terms), bytes)
   }
 
   commit(slot: Slot): void {
@@ -82,7 +90,7 @@ export class Outlet {
 
   writeOneway(address: string, mq: MessageQueue, content: SendContent): void {
     const topic = this.#sender.table.wireTopic(mq.topic)
-    const terms = { address, timeoutMs: 0, requestMs: 0, isBulk: false }
+    const terms = { address, timeoutMs: 0, requestMs: 0, isBulk: false, hasAllTime: false }
     const batch = this.#batchFor(mq, terms, entryBytesAtMost(topic, content))
     batch.writeOneway(topic, mq, content)
     this.#submitIfFull(batch)
@@ -140,6 +148,16 @@ export class Outlet {
     }
   }
 
+  #isListed(address: string, content: SendContent, bytes: number): boolean {
+    return (
+      content.labels !== undefined && !this.sharesFrames(address) && this.listSupport.takes(address, content, bytes)
+    )
+  }
+
+  #seriesIn(sequence: Sequence, { address, isBulk }: Terms): number {
+    return sequence.next(this.#sender.instance.features.of(address), isBulk)
+  }
+
   #batchFor(mq: MessageQueue, terms: Terms, bytes: number): Batch {
     this.submitListsFor(mq)
     if (this.#open?.takes(terms, bytes) === true) return this.#open
@@ -149,14 +167,25 @@ export class Outlet {
     return (this.#open = new Batch(this.#sender, this, terms, this.#slabs, bytes))
   }
 
+  #openListsTake(terms: Terms, bytes: number): boolean {
+    const outlastsHold = this.#hold === undefined || terms.requestMs >= 2 * this.#hold.maxMs
+    return outlastsHold && this.#openLists!.takes(terms, bytes)
+  }
+
   #listsFor(terms: Terms, bytes: number): Batch {
     // An RPC hook may send while lists are submitted, which opens further ones.
     while (this.#openLists !== undefined) {
-      if (this.#openLists.takes(terms, bytes)) return this.#openLists
+      if (this.#openListsTake(terms, bytes)) return this.#openLists
       this.submitAll()
     }
     const sender = this.#sender
-    const lists = new AutoLists(sender.autoBatch!, sender.table)
+    const { listSupport } = this
+    const lists = new AutoLists(
+      sender.lists!,
+      sender.table,
+      listSupport.maxBytes,
+      listSupport.addedProperties(terms.address)
+    )
     afterMicrotasks(this.#submitOrHoldLists)
     return (this.#openLists = new Batch(sender, this, terms, this.#listSlabs, bytes, lists))
   }
@@ -164,20 +193,25 @@ export class Outlet {
   readonly #submitOrHoldLists = (): void => {
     const batch = this.#openLists
     if (batch === undefined) return
-    const { autoBatch, isClosing } = this.#sender
-    if (!batch.lists!.mayWait || this.#inFlight < HOLD_FROM_IN_FLIGHT || isClosing) return this.submitAll()
-    const maxMs = Math.min(autoBatch!.batchMaxDelayMs, Math.floor(batch.requestMs / 2))
+    const { lists: settings, isClosing } = this.#sender
+    const mayLinger = settings!.isAutoBatch && batch.lists!.mayWait && !isClosing
+    if (!mayLinger || this.#inFlight < HOLD_FROM_IN_FLIGHT) return this.submitAll()
+    const maxMs = Math.min(settings!.maxDelayMs, Math.floor(batch.shortestMs / 2))
     this.#hold ??= { timer: timers.setTimeout(() => this.submitAll(), maxMs), startMs: timers.now(), maxMs }
   }
 
   #submitIfFull({ lists, count, bytes, isPatient, window }: Batch): void {
-    const isLarge = bytes >= MAX_BATCH_BYTES || (isPatient && bytes >= window.batchBytes)
+    // The next batch of a key has to wait for this one, so only a whole window keeps the link busy.
+    const windowBytes = lists?.hasKeys === true ? window.bytes : window.batchBytes
+    const fillsWindow = (isPatient || window.isBusy) && bytes >= windowBytes
+    const isLarge = bytes >= MAX_BATCH_BYTES
     if (lists === undefined) {
-      if (isLarge || count >= (this.#inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES)) this.flush()
+      const maxCount = this.#inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES
+      if (fillsWindow || isLarge || count >= maxCount) this.flush()
       return
     }
-    const isDue = isLarge || this.#hold !== undefined
-    if (lists.all.length >= MAX_BATCH_ENTRIES || (isDue && !lists.isFilling)) this.submitAll()
+    const isDue = (isLarge || this.#hold !== undefined) && !lists.isFilling
+    if (fillsWindow || isDue || lists.all.length >= MAX_BATCH_ENTRIES) this.submitAll()
   }
 
   #submit(batch: Batch, heldMs: number): void {

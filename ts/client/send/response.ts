@@ -128,8 +128,14 @@ function isPosition(each: unknown): boolean {
 }
 
 /** One message's part of a batch's result. Batches have no recall handle. */
-export function partOf(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
-  const part = consecutivePart(result, index, msgId, offsetMsgId)
+export function partOf(
+  result: SendResult,
+  index: number,
+  msgId: string,
+  offsetMsgId: string,
+  transactionId = result.transactionId
+): SendResult {
+  const part = consecutivePart(result, index, msgId, offsetMsgId, transactionId)
   if (result.duplicate === undefined) return part
   const position = positionsByResult.get(result)?.[index]
   if (position === undefined) return Object.assign(part, { duplicate: false })
@@ -144,14 +150,20 @@ export function partOf(result: SendResult, index: number, msgId: string, offsetM
   }
 }
 
-function consecutivePart(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
+function consecutivePart(
+  result: SendResult,
+  index: number,
+  msgId: string,
+  offsetMsgId: string,
+  transactionId: string
+): SendResult {
   return {
     sendStatus: result.sendStatus,
     msgId,
     offsetMsgId,
     messageQueue: result.messageQueue,
     queueOffset: plus(result.queueOffset, index),
-    transactionId: result.transactionId,
+    transactionId,
     recallHandle: undefined,
     regionId: result.regionId,
     traceOn: result.traceOn

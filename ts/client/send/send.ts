@@ -17,22 +17,25 @@ import { compressionTypeOf } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import { timers } from '../../timers.js'
+import { SOON, timers } from '../../timers.js'
 import { Admission } from './admission.js'
-import { transmit } from './attempt.js'
+import { transmit, wouldJoin } from './attempt.js'
 import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
 import { checkRoute, suggestsFailover } from './broker-faults.js'
-import { isLiteHalf, keyOf, msgIdOf, withCompressed, withoutProperties } from './content.js'
+import { isLiteHalf, keyOf, msgIdOf, turnKeysOf } from './content.js'
+import { withCompressed, withoutCompression, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
 import { FailedAttempts } from './failed-attempts.js'
 import { noLiteTransactionsError, noTimersError } from './failure.js'
-import { sendError, unknownTypeError, unsentError } from './failure.js'
+import { sendError, unansweredError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
+import { isListRefusal } from './list-support.js'
 import { findMissing } from './lookups.js'
 import { type Outcome, mayBeStored, noteMayBeStored, outcomeOfError } from './outcome.js'
 import { Destination } from './destination.js'
+import type { Outlet } from './outlet.js'
 import type { QuotaWaits } from './quota-waits.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
@@ -50,6 +53,8 @@ const MAX_TRANSIT_MS = 10_000
 const MAX_BULK_TRANSIT_MS = 40_000
 /** After a long outage the first send of a line is always about to time out. Its request must still find the broker. */
 const MIN_PROBE_MS = 1_000
+/** A send that has waited for its key for this share of its time gives up compression, so that it can go in a list. */
+const LATE_SHARE = 1 / 3
 
 /**
  * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any line.
@@ -70,6 +75,7 @@ type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | '
 export class Send implements LineSend, AbortListener {
   serial = 0
   isOvertaken = false
+  list: AutoList | undefined = undefined
   readonly #sender: Sender
   readonly #plan: SendPlan
   readonly #waiter: Waiter
@@ -104,6 +110,8 @@ export class Send implements LineSend, AbortListener {
   #notStoreOk: SendResult | undefined
   /** Set while the call that made it has not returned. */
   #isBeginning = false
+  /** Set once the caller of a one-way send has been told that it has left. */
+  #isReleased = false
 
   constructor(
     sender: Sender,
@@ -157,7 +165,7 @@ export class Send implements LineSend, AbortListener {
 
   get keepsPlace(): boolean {
     if (this.#stage === 'route' || this.#stage === 'anyBroker') return true
-    return this.mode !== 'oneway' && !this.#place.mayMove
+    return this.#getsResponse && !this.#place.mayMove
   }
 
   get isBulk(): boolean {
@@ -177,10 +185,16 @@ export class Send implements LineSend, AbortListener {
     return keyOf(this.#content)
   }
 
-  /** Apache's broker stores the requests of a connection on several threads. */
+  get turnKeys(): SendContent['turnKeys'] {
+    return turnKeysOf(this.#content)
+  }
+
   get needsTurn(): boolean {
-    if (this.#content.liteTopic === undefined || this.#place.mq === undefined) return false
-    return this.#sender.instance.features.of(this.address ?? '')?.isOwn !== true
+    return this.#place.mq !== undefined && this.#sender.needsTurn(this.#content, this.address ?? '')
+  }
+
+  mayJoin(list: AutoList): boolean {
+    return this.#wouldJoin(list, this.#content)
   }
 
   begin(): void {
@@ -201,7 +215,7 @@ export class Send implements LineSend, AbortListener {
   start(): void {
     if (this.isEnded) return
     const { keepsPriority } = this.#plan
-    this.#charge = this.#sender.backPressure.admit(this.#chargedBytes, this.#content.labels !== undefined)
+    this.#charge = this.#sender.admit(this.#chargedBytes, this.#content)
     if (keepsPriority === undefined) return this.#findQueue()
     this.#stage = 'type'
     this.#watch()
@@ -212,10 +226,12 @@ export class Send implements LineSend, AbortListener {
     if (this.#stage === 'anyBroker' || this.#isStopped || this.#isStalled()) return true
     if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
-    const judgesRetry = this.isOvertaken || this.isBulk
-    const missing = findMissing(this.#sender, this.#content, this.#place.mq, judgesRetry, () => this.#lookupMs)
+    const isJavaBatch = this.mode !== 'oneway' && this.#sender.isAutoBatched(this.#content)
+    const needsFeatures = this.isOvertaken || this.isBulk || isJavaBatch
+    const missing = findMissing(this.#sender, this.#content, this.#place.mq, needsFeatures, () => this.#lookupMs)
     if (missing === undefined) {
       this.#lookup = undefined
+      if (this.#isLateForCompression) this.#content = withoutCompression(this.#content)
       return this.#stage === 'route' || this.#isAdmitted()
     }
     // After a failed lookup it goes, to fail with that.
@@ -229,7 +245,8 @@ export class Send implements LineSend, AbortListener {
     return false
   }
 
-  go(isProbe: boolean): void {
+  go(isProbe: boolean, joined?: AutoList): void {
+    this.list = undefined
     const failure = this.#lookup === 'pending' ? undefined : this.#lookup
     this.#lookup = undefined
     if (this.keepsPlace && this.#line !== undefined) this.#countedBy ??= this.#line
@@ -239,7 +256,7 @@ export class Send implements LineSend, AbortListener {
     else if (this.#isStalled()) this.#onTimeout()
     else if (this.#stage === 'route') this.#routeFound(failure)
     else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode, this.#attempts!))
-    else if (failure === undefined) this.#attempt()
+    else if (failure === undefined) this.#attempt(joined)
     else this.onFailed(failure, 'notSent')
   }
 
@@ -261,16 +278,23 @@ export class Send implements LineSend, AbortListener {
   }
 
   /** Its attempt was part of this list. A broker recognizes a retry only if it has the born time that was stored. */
-  noteList({ mq, first }: AutoList): void {
+  noteList({ mq, bornTimestampMs }: AutoList): void {
     this.#place.mq = mq
-    this.#content = { ...this.#content, bornTimestampMs: first.bornTimestampMs }
+    if (bornTimestampMs !== this.#content.bornTimestampMs) this.#content = { ...this.#content, bornTimestampMs }
   }
 
-  /** The broker has refused the list that `autoBatch` had put it in, possibly for another of its messages. */
-  repeatAlone(error: RocketMQError): void {
+  /** Its automatic list was not stored, because of the other messages in it. This uses up no retry. */
+  repeat(error: RocketMQError): void {
     if (this.isEnded) return this.#uncount(false)
-    this.#content = { ...this.#content, labels: undefined }
     this.#attemptAgain(this.#place.mq!, error)
+  }
+
+  /** Its time is over, but its request goes on for the other sends in it. */
+  expire(): void {
+    if (this.isEnded) return
+    const error = unansweredError(this.#attemptAddress, this.#deadline.timeoutMs)
+    this.#record(error, 'unknown')
+    this.#giveUp()
   }
 
   /** Its attempt has failed, and no other could succeed. */
@@ -308,10 +332,15 @@ export class Send implements LineSend, AbortListener {
     const sendStatus = sendStatusOf(response.code)
     if (sendStatus !== undefined) {
       const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, msgIdOf(this.#content))
-      return result instanceof ProtocolError ? this.onFailed(result) : this.onStored(result, this.#content.bodyBytes)
+      if (result instanceof ProtocolError) return this.onFailed(result)
+      this.#outlet.listSupport.noteStored(result)
+      return this.onStored(result, this.#content.bodyBytes)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
     const { error, outcome, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
+    if (this.#content.batch && error instanceof BrokerError && isListRefusal(error)) {
+      this.#outlet.listSupport.noteRefusal(error, this.#content.bodyBytes)
+    }
     if (isFinal) this.endAttemptWith(error, outcome)
     else if (hasCause(error, 'outOfSequence')) this.#onOutOfSequence(error)
     else this.onFailed(error, outcome)
@@ -323,13 +352,36 @@ export class Send implements LineSend, AbortListener {
     if (faults !== undefined) {
       noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
+    this.#outlet.listSupport.noteFailure()
     checkRoute(this.#sender, this.#content.topic, this.address, error)
     if (isOverRate(error) && this.#isPacedBy(error)) this.#quotas.refused(this.#content.topic)
     this.#attemptFailed(error, outcome)
   }
 
+  get #outlet(): Outlet {
+    return this.#sender.outletOf(this.#place.brokerName)
+  }
+
   get #quotas(): QuotaWaits {
-    return this.#sender.outletOf(this.#place.brokerName).quotas
+    return this.#outlet.quotas
+  }
+
+  /** A one-way send that takes a turn asks for a response too, because nothing else could end that turn. */
+  get #getsResponse(): boolean {
+    return this.mode !== 'oneway' || this.needsTurn
+  }
+
+  /** Compressed bodies go one at a time, so on a long link a burst with one key would time out. */
+  get #isLateForCompression(): boolean {
+    const { compress, labels } = this.#content
+    if (!compress || labels === undefined || this.isBulk || this.isRepeated) return false
+    return this.#deadline.spentMs > this.#deadline.timeoutMs * LATE_SHARE && this.needsTurn
+  }
+
+  #wouldJoin(list: AutoList, content: SendContent): boolean {
+    // The retry of a message that may be stored is a request of its own.
+    if (this.#attempts?.mayBeStored === true || this.#plan.unusualFields !== undefined) return false
+    return wouldJoin(this.#outlet, list, content, this.address ?? '', this.#deadline.timeoutMs, this.isBulk)
   }
 
   /** Whether an earlier send of its bulk has failed. */
@@ -340,7 +392,10 @@ export class Send implements LineSend, AbortListener {
   /** One that will not be attempted goes at once, to fail. */
   #isAdmitted(): boolean {
     if (this.#isGivenUp) return true
-    return this.#admission.ask(this.#sender.instance.windows.of(this.address!), this.#quotas)
+    const address = this.address!
+    const { quotas, listSupport } = this.#outlet
+    const firstGate = this.mode === 'oneway' ? undefined : listSupport.closedGate(address, this.#content)
+    return this.#admission.ask(this.#sender.instance.windows.of(address), quotas, firstGate)
   }
 
   /** Whether the attempt that it has waited for must not be made after all, because of what has happened meanwhile. */
@@ -492,7 +547,7 @@ export class Send implements LineSend, AbortListener {
     if (this.#stage === 'queued') this.#watch()
   }
 
-  #attempt(): void {
+  #attempt(joined: AutoList | undefined): void {
     const sender = this.#sender
     const { topic, timer } = this.#content
     const mq = this.#place.mq!
@@ -512,19 +567,21 @@ export class Send implements LineSend, AbortListener {
     const leftMs = this.#deadline.beginAttempt()
     if (leftMs <= 0 && !isPatient) return this.#onTimeout()
     try {
-      this.#transmit(mq, address, isPatient ? this.#deadline.timeoutMs : leftMs)
+      this.#transmit(mq, address, isPatient ? this.#deadline.timeoutMs : leftMs, joined)
     } catch (error) {
       this.endAttemptWith(asRocketMQError(error), 'notSent')
     }
   }
 
-  #transmit(mq: MessageQueue, address: string, leftMs: number): void {
+  #transmit(mq: MessageQueue, address: string, leftMs: number, joined: AutoList | undefined): void {
     const sender = this.#sender
     const { observer, unusualFields, bulk, signal } = this.#plan
     const observed = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content) ?? this.#content
     // A hook may have aborted it.
     if (this.isEnded) return
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
+    // A hook may have changed the message, or closed the list with a send of its own.
+    if (joined !== undefined && observer !== undefined && !this.#wouldJoin(joined, content)) return this.#waitForTurn()
     const outlivesSend = this.#isProbe && bulk === undefined && leftMs < MIN_PROBE_MS
     const requestMs = this.#attemptTimeoutMs(outlivesSend ? MIN_PROBE_MS : leftMs)
     const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
@@ -533,22 +590,44 @@ export class Send implements LineSend, AbortListener {
     this.#firstAttemptMs ??= this.#attemptStartMs
     const ageMs = Math.ceil(earlierAgeMs + this.#attemptStartMs - this.#firstAttemptMs + transitMs)
     const unusual = this.#attempts?.mayBeStored === true ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
-    const isOneway = this.mode === 'oneway'
+    const getsResponse = this.#getsResponse
     if (!outlivesSend) this.#deadline.unwatch()
     this.#stage = 'inFlight'
     this.#attemptAddress = address
     this.#admission.attemptBegan(this.#quotas)
-    transmit(sender, isOneway ? undefined : this, {
+    this.list = transmit(sender, getsResponse ? this : undefined, {
       mq,
       address,
       content,
       isBulk: bulk !== undefined,
-      signal,
+      signal: this.mode === 'oneway' ? undefined : signal,
       unusual,
+      timeoutMs: requestMs === leftMs ? this.#deadline.timeoutMs : undefined,
       requestMs,
       mayMove: this.#place.mayMove
     })
-    if (isOneway) sender.outletOf(this.#place.brokerName).afterCompression(() => this.#end(undefined, undefined))
+    if (!getsResponse) this.#outlet.afterCompression(() => this.#end(undefined, undefined))
+    else if (this.mode === 'oneway') void SOON.then(() => this.#releaseOnceSubmitted())
+  }
+
+  #waitForTurn(): void {
+    this.#watch()
+    this.#line!.enter(this)
+    this.#uncount(false)
+  }
+
+  /** The caller of a one-way send does not wait for the response, and may exit as soon as it is told. */
+  #releaseOnceSubmitted(): void {
+    if (this.isEnded) return
+    this.#outlet.submitAll()
+    this.#outlet.afterCompression(() => {
+      if (this.isEnded || this.#isReleased) return
+      const { observer, signal } = this.#plan
+      this.#isReleased = true
+      if (signal !== undefined) stopListening(signal, this)
+      observer?.ended(undefined, undefined)
+      fulfil(this.#waiter, undefined)
+    })
   }
 
   /**
@@ -663,7 +742,9 @@ export class Send implements LineSend, AbortListener {
     const onewayHasBroker = this.mode === 'oneway' && this.#stage === 'queued' && this.address !== undefined
     // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
     const isStalled = this.#isStalled() && !this.#line!.hasAttemptInFlight
-    const keepsWaiting = this.isBulk ? this.#stage !== 'type' && !isStalled : onewayHasBroker
+    // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
+    const delaysShutdown = this.#sender.isClosing && this.needsTurn
+    const keepsWaiting = this.isBulk ? this.#stage !== 'type' && !isStalled : onewayHasBroker && !delaysShutdown
     if (!keepsWaiting) return this.#onTimeout()
     this.#deadline.renew()
     this.#watch()
@@ -717,7 +798,9 @@ export class Send implements LineSend, AbortListener {
 
   #notify(error: RocketMQError | undefined, result: SendResult | undefined): void {
     const waiter = this.#waiter
-    if (error === undefined) fulfil(waiter, result)
+    if (this.#isReleased) {
+      if (error !== undefined) this.#sender.droppedOneways.add(1, this.#place.brokerName, error)
+    } else if (error === undefined) fulfil(waiter, this.mode === 'oneway' ? undefined : result)
     else if (this.#isBeginning) rejectSoon(waiter, error)
     else reject(waiter, error)
   }

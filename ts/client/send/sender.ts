@@ -6,7 +6,7 @@ import type { ClientInstance } from '../client-instance.js'
 import { isAdmitted } from './admission.js'
 import { needsOwnRequest } from './attempt.js'
 import type { BackPressure, Charge } from './back-pressure.js'
-import { keyOf, toKeep } from './content.js'
+import { keyOf, toKeep, turnKeysOf } from './content.js'
 import { DroppedOneways } from './dropped-oneways.js'
 import { Lines } from './lines.js'
 import { Outlet } from './outlet.js'
@@ -16,7 +16,7 @@ import { RetryTimer } from './retry-timer.js'
 import type { SendResult } from './result.js'
 import { type SendMode, attemptTimeoutMs } from './retries.js'
 import { Send } from './send.js'
-import type { AutoBatchSettings, ResultListener, SendContent, SendPlan, SendSettings } from './types.js'
+import type { ListSettings, ResultListener, SendContent, SendPlan, SendSettings } from './types.js'
 import { type Waiter, fulfil, newPromise, takeResolve } from './waiter.js'
 
 /** A larger body is not kept twice while it is in flight, by its caller and by its batch. */
@@ -41,14 +41,14 @@ export class Sender {
   #unfinished = 0
   #onIdle: (() => void) | undefined
 
-  /** `faults` is set only with `sendLatencyFaultEnable`, and `autoBatch` only with that option. */
+  /** `faults` is set only with `sendLatencyFaultEnable`, and `lists` only if sends may be combined. */
   constructor(
     readonly instance: ClientInstance,
     readonly settings: SendSettings,
     readonly table: PublishTable,
     readonly backPressure: BackPressure,
     readonly faults?: MQFaultStrategy,
-    readonly autoBatch?: AutoBatchSettings
+    readonly lists?: ListSettings
   ) {
     this.compressor = new Compressor(settings.compressLevel)
   }
@@ -98,6 +98,27 @@ export class Sender {
     // A batch holds up all later ones to its broker, and its wait counts as time of the request.
     const { compressType, compressLevel, sendMsgMaxTimeoutPerRequest } = this.settings
     return sendMsgMaxTimeoutPerRequest >= 0 || !isShortBacklog(compressType, compressLevel, this.backPressure.bytes)
+  }
+
+  /** Whether a send has to wait for the earlier ones with its key, because only our broker keeps their order. */
+  needsTurn(content: SendContent, address: string): boolean {
+    return turnKeysOf(content) !== undefined && this.instance.features.latest(address)?.isOwn !== true
+  }
+
+  /** Whether `autoBatch: true` applies to a send. */
+  isAutoBatched({ labels }: SendContent): boolean {
+    return labels !== undefined && this.lists!.isAutoBatch
+  }
+
+  /** Counts a send for back-pressure. @param bodyBytes before compression */
+  admit(bodyBytes: number, content: SendContent): Charge {
+    return this.backPressure.admit(bodyBytes, this.isAutoBatched(content))
+  }
+
+  /** The largest list that is worth trying on every broker of a topic. */
+  maxListBytes(topic: string): number {
+    const names = new Set(this.table.get(topic)?.messageQueues.map(mq => this.table.brokerNameOf(mq)))
+    return Math.min(...[...names].map(name => this.#outlets.get(name)?.listSupport.maxBytes ?? Infinity))
   }
 
   /** The sends for a master that is away get only half of back-pressure's room, or they would stop all others. */
@@ -162,20 +183,23 @@ export class Sender {
     const { features, windows } = this.instance
     const { bulk } = plan
     if (bulk !== undefined && features.of(address) === undefined) return undefined
-    const window = bulk !== undefined || mode === 'oneway' ? windows.of(address) : undefined
+    const window = windows.of(address)
     if (bulk !== undefined) bulk.window = window
-    if (!isAdmitted(window, this.outletOf(place.brokerName).quotas, content.topic, mode)) return undefined
-    return this.lines.of(place.mq).lets(address, mode !== 'oneway' && !place.mayMove) ? address : undefined
+    const { quotas, listSupport } = this.outletOf(place.brokerName)
+    if (!isAdmitted(window, quotas, content.topic, mode, bulk !== undefined)) return undefined
+    if (listSupport.closedGate(address, content) !== undefined) return undefined
+    const keepsPlace = mode !== 'oneway' && !place.mayMove
+    return this.lines.of(place.mq).lets(address, keepsPlace, turnKeysOf(content) !== undefined) ? address : undefined
   }
 
-  /**
-   * Whether enough is known of the broker: that it keeps the order of a lite topic, has timers, or how it takes lists.
-   */
-  #takesAsItIs(address: string, { timer, liteTopic, batch, labels }: SendContent): boolean {
+  /** Whether enough is known of the broker: that it keeps the order of a key, has timers, or how it takes lists. */
+  #takesAsItIs(address: string, content: SendContent): boolean {
+    const { timer, liteTopic, batch } = content
     const { features } = this.instance
+    if (this.needsTurn(content, address)) return false
     if (liteTopic !== undefined) return features.of(address)?.isOwn === true
     if (timer || batch) return features.of(address)?.isBefore5 === false
-    return labels === undefined || features.of(address) !== undefined
+    return !this.isAutoBatched(content) || features.of(address) !== undefined
   }
 
   #observed(content: SendContent, plan: SendPlan, { mq }: Destination, address: string): SendContent {
@@ -203,13 +227,20 @@ export class Sender {
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
     const requestMs = attemptTimeoutMs(this.settings, mode, place, 0, timeoutMs)
-    const terms = { address, timeoutMs, requestMs, isBulk: plan.bulk !== undefined }
+    const terms = {
+      address,
+      timeoutMs,
+      requestMs,
+      isBulk: plan.bulk !== undefined,
+      hasAllTime: requestMs === timeoutMs
+    }
     const slot = outlet.write(terms, mq, place.mayMove, content)
     slot.follow(waiter, plan)
     slot.binding = place.binding
-    slot.charge = this.backPressure.admit(content.bodyBytes, content.labels !== undefined)
+    slot.charge = this.admit(content.bodyBytes, content)
     slot.serial = serial
-    if (content.batch || content.bodyBytes > MAX_SMALL_BODY_BYTES) slot.content = toKeep(content, plan)
+    const isReadBack = !content.batch && content.turnKeys === undefined && content.bodyBytes <= MAX_SMALL_BODY_BYTES
+    if (!isReadBack) slot.content = toKeep(content, plan)
     if (serial !== 0) this.lines.of(mq).attemptBegan(serial, keyOf(content), address)
     outlet.commit(slot)
   }

@@ -22,7 +22,12 @@ export class Slot implements Followers {
   idCount = 0
   msgIds: string | undefined = undefined
   hasDeduplicationId = false
-  /** With `autoBatch`, the list that it is in. That decides its queue and its born time. */
+  /** Whether it may go into an automatic list. */
+  mayCombine = false
+  /** The time of the whole send, and of this attempt. A request with lists may have more. */
+  timeoutMs = 0
+  requestMs = 0
+  /** The automatic list that it is in. That decides its queue and its born time. */
   list: AutoList | undefined = undefined
 
   // A `Send` has the rest itself.
@@ -46,6 +51,7 @@ export class Slot implements Followers {
     this.idHead = content.idHead
     this.idCount = content.idCount
     this.msgIds = content.msgIds
+    this.mayCombine = content.labels !== undefined
     this.hasDeduplicationId = content.deduplicationIds !== undefined
   }
 

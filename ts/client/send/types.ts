@@ -26,12 +26,20 @@ export interface SendSettings {
   readonly maxWaitMs?: number
 }
 
-/** The options of a producer with `autoBatch`. `ProducerOptions` describes them. */
-export interface AutoBatchSettings {
-  readonly maxMessageSize: number
-  readonly batchMaxBytes: number
-  readonly batchMaxMessages: number
-  readonly batchMaxDelayMs: number
+/** How a producer combines sends into Apache's lists. */
+export interface ListSettings {
+  /**
+   * Whether `autoBatch` is true. Its lists may linger, and are Java's batches, which a topic with queues of type BatchCQ
+   * stores as one message. Without it, a broker stores the messages of a list as it does single ones.
+   */
+  readonly isAutoBatch: boolean
+  /** Whether a list takes the sends for any queue of its broker. Otherwise each send keeps the queue of its turn. */
+  readonly fillsOneQueue: boolean
+  readonly maxBytes: number
+  /** For sends with a key. Those that find no room wait for a whole round trip. */
+  readonly maxKeyedBytes: number
+  readonly maxMessages: number
+  readonly maxDelayMs: number
 }
 
 /** What the header of a list repeats of its messages. */
@@ -49,13 +57,15 @@ export interface SendContent extends SendFields {
   readonly idCount: number
   /** The value of `SendResult.msgId`, if that is not this id. A list has those of its messages, separated by commas. */
   readonly msgIds: string | undefined
-  /** Set if `autoBatch` may combine it with others. */
+  /** Set if it may go into an automatic list. */
   readonly labels: Labels | undefined
   /** Whether it is delayed by a duration or until a time, not by a delay level. */
   readonly timer: boolean
   readonly liteTopic: string | undefined
   /** Of a batch, the first that it has. */
   readonly orderingKey: string | undefined
+  /** The keys whose order it keeps, if that is not its own: those of a batch, or the argument of a hash selector. */
+  readonly turnKeys?: string | readonly string[] | undefined
   /** The priority that decides the queue, unless the caller or a key does. */
   readonly priority: number | undefined
 }

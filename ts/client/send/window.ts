@@ -33,7 +33,7 @@ export type TransferOutcome = 'stored' | 'refused' | 'overloaded' | 'written' | 
 
 /**
  * How many bytes of sends one connection should have in flight: what it delivers in two round trips and a little more.
- * All sends count in it, but only bulk and one-way sends wait for it.
+ * All sends count in it. Bulk and one-way sends wait for it, and the others too while the broker {@link isBusy}.
  */
 export class Window {
   readonly gate = new Gate(() => this.#inFlight < this.bytes)
@@ -50,6 +50,16 @@ export class Window {
   #halvedAt = 0
   #inFlight = 0
   #delivered = 0
+  readonly #onBusy: (() => void) | undefined
+
+  constructor(onBusy?: () => void) {
+    this.#onBusy = onBusy
+  }
+
+  /** Whether its broker has said that it is busy, and has not since taken enough to outgrow that limit. */
+  get isBusy(): boolean {
+    return this.#brokerBytes < MAX_BYTES
+  }
 
   get bytes(): number {
     return Math.min(this.#linkBytes, this.#brokerBytes)
@@ -95,6 +105,7 @@ export class Window {
   }
 
   #halve(): void {
+    this.#onBusy?.()
     this.#halvedAt = this.#delivered
     this.#brokerBytes = Math.max(1, this.bytes / 2)
   }
@@ -112,12 +123,20 @@ export class Window {
 
 /** The windows of a client instance, whose producers share its connections. */
 export class Windows {
+  /** False until a broker says that it is busy, which saves the search for one with room. */
+  mayHaveBusy = false
   readonly #byAddress = new Map<string, Window>()
 
   of(address: string): Window {
     let window = this.#byAddress.get(address)
-    if (window === undefined) this.#byAddress.set(address, (window = new Window()))
+    if (window === undefined) this.#byAddress.set(address, (window = new Window(() => (this.mayHaveBusy = true))))
     return window
+  }
+
+  /** Whether a single send would have to wait for a busy broker. */
+  isFull(address: string | undefined): boolean {
+    const window = address === undefined ? undefined : this.#byAddress.get(address)
+    return window?.isBusy === true && !window.gate.isOpen
   }
 
   closed(address: string): void {

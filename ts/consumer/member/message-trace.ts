@@ -68,13 +68,13 @@ class ConsumeMessageTraceHook implements ConsumeMessageHook {
   }
 
   consumeMessageBefore(context: ConsumeMessageContext): void {
-    const traced = context.msgList.filter(message => message.getProperty('TRACE_ON') !== 'false')
+    const traced = context.msgList.filter(message => message.getProperty(MessageConst.TRACE_SWITCH) !== 'false')
     // Tracing the consumption of trace records would loop forever.
     if (traced.length === 0 || traced[0]!.topic.startsWith(this.#dispatcher.traceTopicName)) return
     const begun: SubBeforeTraceContext = {
       traceType: 'SubBefore',
       timeStamp: Date.now(),
-      regionId: traced.at(-1)!.getProperty('MSG_REGION'),
+      regionId: traced.at(-1)!.getProperty(MessageConst.MSG_REGION),
       groupName: context.consumerGroup,
       topic: traced[0]!.topic,
       requestId: createUniqueId(Date.now()),

@@ -1,33 +1,70 @@
+import { MAX_BATCH_BYTES } from '../../client/send/outlet.js'
+import type { ListSettings } from '../../client/send/types.js'
 import { type Message, bodyBytesOf, priorityOf, specialOf } from '../../message/message.js'
 import { MessageConst } from '../../message/properties.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
+import type { ProducerHooks } from '../hooks.js'
+import type { ProducerConfig, ProducerOptions } from '../options.js'
 import type { SendArguments } from '../send/arguments.js'
+import { hashedKeyOf } from '../send/choose-queue.js'
 import type { ProducerContext } from '../send/context.js'
 
 /** Longer tags or ordering keys would leave too little room for the keys in the header of a list. */
 const MAX_LABEL_LENGTH = 1_024
 
-/** Whether `autoBatch` may put a message into a list with others (`DefaultMQProducer.java#canBatch`). */
-export function mayCombine(message: Message, args: SendArguments, { config, hooks, sender }: ProducerContext): boolean {
-  // Hooks are told the queue of each message, and Java does not batch a send with its own timeout either.
-  if (hooks.any || args.timeoutMs !== undefined || args.chooseFirst !== undefined) return false
-  if (!sender.backPressure.hasRoomInBatches) return false
-  // A list is never compressed.
-  const maxBodyBytes = Math.min(config.compressMsgBodyOverHowmuch, config.batchMaxBytes / 2, config.maxMessageSize / 2)
+/**
+ * How a producer combines sends into lists; undefined if it does not.
+ *
+ * @param given its options without their defaults
+ */
+export function listSettings(
+  config: ProducerConfig,
+  given: Pick<ProducerOptions, 'autoBatch' | 'batchMaxBytes'>,
+  hooks: ProducerHooks,
+  hasRpcHooks: boolean
+): ListSettings | undefined {
+  const { autoBatch, batchMaxBytes, maxMessageSize } = config
+  if (!autoBatch && (given.autoBatch === false || hasRpcHooks)) return undefined
+  return {
+    isAutoBatch: autoBatch,
+    // Hooks are told the queue of each message, and may be registered at any time.
+    get fillsOneQueue() {
+      return autoBatch && !hooks.any
+    },
+    // Brokers apply their limit for one message to a list.
+    maxBytes: Math.min(batchMaxBytes, maxMessageSize),
+    maxKeyedBytes: Math.min(given.batchMaxBytes ?? MAX_BATCH_BYTES, maxMessageSize),
+    maxMessages: config.batchMaxMessages,
+    maxDelayMs: config.batchMaxDelayMs
+  }
+}
+
+/** Whether a message may go into a list with others (`DefaultMQProducer.java#canBatch`). */
+export function mayCombine(message: Message, args: SendArguments, { config, sender }: ProducerContext): boolean {
+  const { lists, backPressure } = sender
+  if (lists === undefined || args.chooseFirst !== undefined || !backPressure.hasRoomInBatches) return false
+  const { orderingKey, tags } = message
+  const hasKey = (orderingKey ?? hashedKeyOf(args)) !== undefined
+  // A list is never compressed. Only a send that has waited long for its key gives up compression for one.
+  const maxBodyBytes = hasKey
+    ? lists.maxKeyedBytes / 2
+    : Math.min(config.compressMsgBodyOverHowmuch, lists.maxBytes / 2)
   if (bodyBytesOf(message) >= maxBodyBytes) return false
-  if (Math.max(message.tags?.length ?? 0, message.orderingKey?.length ?? 0) >= MAX_LABEL_LENGTH) return false
+  if (Math.max(tags?.length ?? 0, orderingKey?.length ?? 0) >= MAX_LABEL_LENGTH) return false
   // Brokers move only a single message from its chosen queue to that of its priority.
   if ((args.mq ?? args.selector) !== undefined && priorityOf(message) !== undefined) return false
   return !isSpecial(message)
 }
 
 /** In a list, Apache's broker would refuse it, store it as an ordinary message, or never deliver it. */
-function isSpecial(message: Message): boolean {
+export function isSpecial(message: Message): boolean {
   return (
     message.delayed ||
     message.topic.startsWith(RETRY_PREFIX) ||
     specialOf(message, MessageConst.LITE_TOPIC) !== undefined ||
+    specialOf(message, MessageConst.INNER_MULTI_DISPATCH) !== undefined ||
     specialOf(message, MessageConst.PRODUCER_GROUP) !== undefined ||
+    specialOf(message, MessageConst.CORRELATION_ID) !== undefined ||
     specialOf(message, MessageConst.MESSAGE_TYPE) !== undefined
   )
 }

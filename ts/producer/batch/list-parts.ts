@@ -1,4 +1,5 @@
 import type { Bulk } from '../../client/send/bulk.js'
+import { isListRefusal } from '../../client/send/list-support.js'
 import { partOf } from '../../client/send/response.js'
 import type { SendResult } from '../../client/send/result.js'
 import { FIRST_WINDOW_BYTES } from '../../client/send/window.js'
@@ -18,10 +19,18 @@ const LONE_PART_MS = 1_000
 /** A change of the queue leaves the link idle for two round trips, so overlapping parts stay for at least so many. */
 const ROUND_TRIPS_PER_QUEUE = 40
 
+/** The messages of one request. */
+interface Part {
+  readonly start: number
+  readonly count: number
+  readonly bytes: number
+}
+
 /**
  * Sends messages in order, in requests of at most `maxBytes`; a larger message is sent alone (as by the `ListSplitter`
  * of Apache's batch example). Requests are smaller if the connection's window is, and go to one queue until that has
- * got `maxBytes`. Several are in flight only if the broker stores none behind a failed one.
+ * got `maxBytes`. Several are in flight only if the broker stores none behind a failed one. A request that the broker
+ * refuses for its size is split.
  */
 export class ListParts<Body> {
   readonly #sending: Sending<Body>
@@ -30,7 +39,9 @@ export class ListParts<Body> {
   readonly #onStored: (index: number, result: SendResult) => void
   /** Resolves once all requests so far have ended. */
   #ended: Promise<void> = Promise.resolve()
-  #failure: { readonly error: unknown } | undefined
+  #failure: { readonly error: unknown; readonly part: Part } | undefined
+  /** Half the size of the last request that was refused for its size. */
+  #splitBytes = Infinity
   /** Where the next request goes, unless it is the first of its queue. */
   #queue: MessageQueue | undefined
   #queueBytes = 0
@@ -51,21 +62,32 @@ export class ListParts<Body> {
   }
 
   /** @throws the error of the first request that failed */
-  async send(messages: readonly Message[]): Promise<void> {
-    const [sent] = await Promise.allSettled([this.#sendParts(messages)])
+  async send(messages: readonly Message[], from = 0): Promise<void> {
+    const [sent] = await Promise.allSettled([this.#sendParts(messages, from)])
     await this.#ended
-    if (this.#failure !== undefined) throw this.#failure.error
+    if (this.#failure !== undefined) return this.#splitOrThrow(messages, this.#failure.error, this.#failure.part)
     if (sent.status === 'rejected') throw sent.reason
   }
 
-  async #sendParts(messages: readonly Message[]): Promise<void> {
+  #splitOrThrow(messages: readonly Message[], error: unknown, { start, count, bytes }: Part): Promise<void> {
     const { bulk } = this.#args
-    for (let start = 0, end = 0; start < messages.length; start = end) {
+    if (count === 1 || bulk.mayHaveStoredFailed || !isListRefusal(error)) throw error
+    bulk.forget(error)
+    this.#failure = undefined
+    this.#splitBytes = bytes / 2
+    return this.send(messages, start)
+  }
+
+  async #sendParts(messages: readonly Message[], from: number): Promise<void> {
+    const { bulk } = this.#args
+    const { sender } = this.#sending.context
+    for (let start = from, end = from; start < messages.length; start = end) {
       let bytes = batchedBytesOf(messages[start]!)
       if (this.#queueBytes > 0 && this.#queueBytes + bytes > this.#maxBytes) await this.#changeQueue()
       if ((bulk.failure ?? this.#failure) !== undefined) return
       const mayOverlap = this.#mayOverlap()
-      const limit = Math.min(this.#maxBytes - this.#queueBytes, this.#partBytes(mayOverlap))
+      const brokerBytes = Math.min(this.#splitBytes, sender.maxListBytes(messages[start]!.topic))
+      const limit = Math.min(this.#maxBytes - this.#queueBytes, this.#partBytes(mayOverlap), brokerBytes)
       for (end++; end < messages.length; end++) {
         const withNext = bytes + batchedBytesOf(messages[end]!)
         if (withNext > limit) break
@@ -75,27 +97,27 @@ export class ListParts<Body> {
       if (this.#isOverlapping && !mayOverlap) await this.#ended
       if (this.#failure !== undefined) return
       this.#isOverlapping = mayOverlap
-      this.#sendPart(messages.slice(start, end), start)
+      this.#sendPart(messages.slice(start, end), { start, count: end - start, bytes })
       await (mayOverlap ? this.#room() : this.#ended)
     }
   }
 
-  #sendPart(part: readonly Message[], start: number): void {
+  #sendPart(messages: readonly Message[], part: Part): void {
     const queue = this.#queue
     const args = queue && { ...this.#args, chooseFirst: () => queue, keepsFirstQueue: this.#isOverlapping }
     // A single message is sent without the batch envelope, which lets it be larger.
-    const sent = this.#sending.send(part.length === 1 ? part[0]! : part, args ?? this.#args)!
-    this.#ended = this.#collect(sent, start, part.length)
+    const sent = this.#sending.send(part.count === 1 ? messages[0]! : messages, args ?? this.#args)!
+    this.#ended = this.#collect(sent, part)
   }
 
   /** Takes the outcome of a request after those of all earlier ones. */
-  async #collect(sent: Promise<SendResult>, start: number, count: number): Promise<void> {
+  async #collect(sent: Promise<SendResult>, part: Part): Promise<void> {
     const isAlone = !this.#isOverlapping
     const [outcome] = await Promise.allSettled([sent, this.#ended])
-    if (outcome.status === 'rejected') this.#failure ??= { error: outcome.reason }
+    if (outcome.status === 'rejected') this.#failure ??= { error: outcome.reason, part }
     if (outcome.status === 'rejected' || this.#failure !== undefined) return
     if (isAlone) this.#queue = outcome.value.messageQueue
-    splitSendResult(outcome.value, count).forEach((result, at) => this.#onStored(start + at, result))
+    splitSendResult(outcome.value, part.count).forEach((result, at) => this.#onStored(part.start + at, result))
   }
 
   async #changeQueue(): Promise<void> {

@@ -3,12 +3,18 @@ import type { Message, MessageInit } from '../../message/message.js'
 import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ChooseQueue } from '../../client/send/types.js'
+import { selectMessageQueueByHash } from '../queue-selector.js'
 import type { MessageQueueSelector } from '../types.js'
 import type { SendArguments } from './arguments.js'
 
 /** The error for a message and a queue of another topic. */
 export function wrongTopic(mq: MessageQueue, topic: string): InvalidArgumentError {
   return new InvalidArgumentError(`a message for topic ${topic} cannot be sent to ${mq.toString()}`)
+}
+
+/** The argument of the hash selector, whose sends keep their order as those of an ordering key do. */
+export function hashedKeyOf({ selector, arg }: SendArguments): string | undefined {
+  return selector === selectMessageQueueByHash ? String(arg) : undefined
 }
 
 /**

@@ -165,8 +165,11 @@ export function batchContent(messages: readonly Message[], topic: string, config
   }
   const { body, uniqueIds } = encodeBatch(messages, Date.now(), config.maxMessageSize)
   let ids: string[] | undefined
+  let keys: Set<string> | undefined
   let priority = -1
   for (const message of messages) {
+    const key = message.orderingKey
+    if (key !== undefined) (keys ??= new Set()).add(key)
     priority = Math.max(priority, priorityOf(message) ?? -1)
     const id = idToCheck(message)
     if (id !== undefined) (ids ??= []).push(id)
@@ -174,8 +177,9 @@ export function batchContent(messages: readonly Message[], topic: string, config
   if (ids !== undefined) checkMayHaveId(messages[0]!)
   const outer = new Message({ topic, body, waitStoreMsgOK, orderingKey, priority })
   const content = contentOfList(outer, config, uniqueIds, ids)
-  const keyed = messages.find(message => message.orderingKey !== undefined)
-  return keyed?.orderingKey === orderingKey ? content : { ...content, orderingKey: keyed?.orderingKey }
+  if (keys === undefined) return content
+  const turnKeys = [...keys]
+  return { ...content, orderingKey: turnKeys[0], turnKeys: turnKeys.length === 1 ? turnKeys[0] : turnKeys }
 }
 
 /** A batch as the single message that hooks see (`common/message/MessageBatch.java`). */

@@ -2,11 +2,12 @@ import { AsyncResource } from 'node:async_hooks'
 import { InvalidArgumentError, type RocketMQError } from '../../errors.js'
 import { messageTypeOf } from '../../message/message-type.js'
 import type { Message } from '../../message/message.js'
-import { copyOf, entriesOf, putUnchecked } from '../../message/message.js'
+import { copyOf, entriesOf, priorityOf, putUnchecked } from '../../message/message.js'
 import { uniqueId } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MessageConst } from '../../message/properties.js'
 import { SentProperties } from '../../message/sent-properties.js'
+import { isSpecial } from '../batch/auto-batch.js'
 import type { CommunicationMode, HookOwner, ProducerHooks, SendMessageContext } from '../hooks.js'
 import type { AttemptObserver, SendContent } from '../../client/send/types.js'
 import type { SendEvent } from './event.js'
@@ -73,7 +74,10 @@ export class SendObserver implements AttemptObserver {
       this.#event.attempts++
     }
     if (this.#open === undefined) this.#caller?.runInAsyncScope(this.#callHooks, this, mq, brokerAddr, content)
-    return this.#properties === undefined ? content : { ...content, properties: this.#properties }
+    const properties = this.#properties
+    if (properties === undefined) return content
+    const mayCombine = content.labels !== undefined && this.#isCombinable(content)
+    return { ...content, properties, labels: mayCombine ? properties : undefined }
   }
 
   /** An attempt has ended; others may follow. */
@@ -125,6 +129,12 @@ export class SendObserver implements AttemptObserver {
     if (message.deduplicationId !== this.#deduplicationId)
       throw new InvalidArgumentError('a hook cannot change the deduplicationId; set it on the message')
     this.#properties = new SentProperties(message, content.idHead, content.idCount, namespace, ownEntries(message))
+  }
+
+  /** Whether the hooks have left alone all that decides how the broker treats the message. */
+  #isCombinable({ orderingKey, priority }: SendContent): boolean {
+    const message = this.#message
+    return !isSpecial(message) && message.orderingKey === orderingKey && priorityOf(message) === priority
   }
 
   get #isChanged(): boolean {

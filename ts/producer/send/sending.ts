@@ -10,7 +10,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { mayCombine } from '../batch/auto-batch.js'
 import type { CommunicationMode } from '../hooks.js'
 import { NO_ARGUMENTS, type SendArguments } from './arguments.js'
-import { batchChooser, chooser, wrongTopic } from './choose-queue.js'
+import { batchChooser, chooser, hashedKeyOf, wrongTopic } from './choose-queue.js'
 import type { Sendable } from './content.js'
 import { batchAsOne, batchContent, checkMayHaveId, checkedMessages } from './content.js'
 import { isList, isSerialized, readMessage, toMessage, withOwnBody } from './content.js'
@@ -95,11 +95,14 @@ export class Sending<Body> {
       keepsPriority = this.jobFields.undecided([message])
     }
     keepsPriority ??= this.jobFields.behindUndecided(message.topic)
-    const isCombined =
-      config.autoBatch && mode !== 'oneway' && keepsPriority === undefined && mayCombine(message, args, this.context)
+    const hashedKey = hashedKeyOf(args)
+    // A one-way send goes into a list only if it has to wait for its key.
+    const getsResponse = mode !== 'oneway' || (hashedKey ?? message.orderingKey) !== undefined
+    const isCombined = getsResponse && keepsPriority === undefined && mayCombine(message, args, this.context)
     // A hook sees the very bytes that are sent, so text is encoded now.
     if (hooks.any) void message.body
-    const content = contentOfMessage(message, topic, config, isCombined)
+    let content = contentOfMessage(message, topic, config, isCombined)
+    if (hashedKey !== undefined) content = { ...content, turnKeys: content.orderingKey ?? hashedKey }
     checkMessageContent(message, content.bodyBytes, config.maxMessageSize)
     if (content.deduplicationIds !== undefined) checkMayHaveId(message)
     if (mode === 'oneway' && content.deduplicationIds !== undefined) {

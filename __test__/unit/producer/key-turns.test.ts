@@ -1,0 +1,244 @@
+/** A key has one request in flight on a broker that checks no order. */
+import assert from 'node:assert/strict'
+import { pipeline } from 'node:stream/promises'
+import { describe, it } from 'node:test'
+import { AbortedError, type SendError, TimeoutError } from '../../../ts/errors.js'
+import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
+import { settle } from '../../support/fakes/fake-remoting.js'
+import { bodiesOf, refused, stored } from '../../support/fakes/lists.js'
+import { until } from '../../support/until.js'
+import { mockTimers } from '../helpers/mock-timers.js'
+
+const keyed = (body: string, orderingKey = 'k') => ({ topic: 'T', body, orderingKey })
+
+describe("the sends of a key on Apache's broker", () => {
+  it('wait for the request in flight, and then leave as one list, whatever their tags and timeouts', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const sends = [producer.send(keyed('1')), producer.send(keyed('2'))]
+    for (const [index, body] of ['3', '4', '5'].entries()) {
+      await settle()
+      sends.push(producer.send({ ...keyed(body), tags: body }, 20_000 - index))
+    }
+    assert.deepEqual(await requests(), [['1', '2']])
+    stored(remoting.sends[0]!)
+    assert.deepEqual((await requests())[1], ['3', '4', '5'])
+    stored(remoting.sends[1]!)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('hold up no other key of their queue, and no send without a key', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const sends = [producer.send(keyed('1'))]
+    await settle()
+    sends.push(
+      producer.send(keyed('2')),
+      producer.send(keyed('other', 'l')),
+      producer.send({ topic: 'T', body: 'any' })
+    )
+    assert.deepEqual(await requests(), [['1'], ['other'], ['any']])
+    remoting.onSend = stored
+    remoting.sends.forEach(send => stored(send))
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('go one at a time with autoBatch: false, and from the first send of a producer', async () => {
+    const { remoting, producer, hold, requests } = await newProducer({ autoBatch: false })
+    hold()
+    const sends = ['1', '2', '3'].map(body => producer.send(keyed(body)))
+    for (const count of [1, 2, 3]) {
+      assert.deepEqual(await requests(), [['1'], ['2'], ['3']].slice(0, count))
+      stored(remoting.sends.at(-1)!)
+    }
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('leave behind what a list has no room for, until that list is stored', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer({ batchMaxMessages: 2 })
+    hold()
+    const sends = ['1', '2', '3'].map(body => producer.send(keyed(body)))
+    assert.deepEqual(await requests(), [['1', '2']])
+    remoting.onSend = stored
+    stored(remoting.sends[0]!)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('may fill a list beyond the default batchMaxBytes, but not beyond a given one', async () => {
+    const counts = []
+    for (const options of [{}, { batchMaxBytes: 32 * 1024 }]) {
+      const { remoting, producer } = await warmProducer(options)
+      await Promise.all(Array.from({ length: 50 }, () => producer.send(keyed('x'.repeat(1_000)))))
+      counts.push(remoting.sends.length)
+      await producer.shutdown()
+    }
+    assert.deepEqual(counts, [1, 2])
+  })
+
+  it('include callbacks, lists, streams, one-way sends and delayed messages', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const sends = [
+      producer.send({ ...keyed('1'), delayTimeLevel: 1 }),
+      producer.send([keyed('2'), keyed('3', 'l')]),
+      new Promise(resolve => producer.send(keyed('4', 'l'), resolve)),
+      producer.sendOneway(keyed('5', 'l')),
+      pipeline([keyed('6', 'l')], producer.asWritable())
+    ]
+    const expected = [['1'], ['2', '3'], ['4', '5'], ['6']]
+    for (const count of [1, 2, 3, 4]) {
+      assert.deepEqual(await requests(), expected.slice(0, count))
+      stored(remoting.sends.at(-1)!)
+    }
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('include those of the hash selector with one argument', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer({ autoBatch: false })
+    hold()
+    const sends = [7, 7, 8].map((arg, n) => producer.send({ topic: 'T', body: `${n}` }, selectMessageQueueByHash, arg))
+    assert.deepEqual(await requests(), [['0'], ['2']])
+    remoting.onSend = stored
+    remoting.sends.forEach(send => stored(send))
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('do not hold up a list with other keys', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const sends = ['ab', 'cd', 'ef'].map(keys => producer.send([...keys].map(key => keyed(key, key))))
+    assert.equal((await requests()).length, 3)
+    remoting.sends.forEach(send => stored(send))
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('go on behind one that was aborted while it waited', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer({ autoBatch: false })
+    hold()
+    const controller = new AbortController()
+    const sends = [
+      producer.send(keyed('1')),
+      assert.rejects(producer.send(keyed('2'), { signal: controller.signal }), AbortedError),
+      producer.send(keyed('3'))
+    ]
+    controller.abort()
+    remoting.onSend = stored
+    await Promise.all(sends)
+    assert.deepEqual(await requests(), [['1'], ['3']])
+    await producer.shutdown()
+  })
+
+  it('wait for the request of an aborted one, which may still be stored', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const controller = new AbortController()
+    const aborted = assert.rejects(producer.send(keyed('1'), { signal: controller.signal }), AbortedError)
+    await settle()
+    controller.abort()
+    const later = producer.send(keyed('2'))
+    assert.deepEqual(await requests(), [['1']])
+    remoting.onSend = stored
+    stored(remoting.sends[0]!)
+    await Promise.all([aborted, later])
+    await producer.shutdown()
+  })
+
+  it('do not join a list that a hook has closed', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const sends = []
+    producer.registerSendMessageHook({
+      hookName: 'delays',
+      sendMessageBefore: ({ message }) => void (`${message.body}` === '2' && (message.delayTimeLevel = 1)),
+      sendMessageAfter: () => undefined
+    })
+    sends.push(producer.send(keyed('1')), producer.send(keyed('2')))
+    assert.deepEqual(await requests(), [['1']])
+    remoting.onSend = stored
+    stored(remoting.sends[0]!)
+    await Promise.all(sends)
+    assert.deepEqual(await requests(), [['1'], ['2']])
+    await producer.shutdown()
+  })
+
+  it('each end at their own timeout, although their list has longer', async t => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    mockTimers(t)
+    hold()
+    const first = producer.send(keyed('1'))
+    await settle()
+    const early = producer.send(keyed('2')).catch((error: SendError) => error)
+    t.mock.timers.tick(1_000)
+    const late = producer.send(keyed('3'))
+    stored(remoting.sends[0]!)
+    assert.deepEqual([(await requests())[1], remoting.sends[1]!.timeoutMs], [['2', '3'], 3_000])
+    t.mock.timers.tick(2_000)
+    const error = (await early) as SendError
+    assert.ok(error.cause instanceof TimeoutError && error.mayBeStored)
+    stored(remoting.sends[1]!)
+    await Promise.all([first, late])
+    await producer.shutdown()
+  })
+
+  it('are compressed one at a time, until they have waited for a third of their time', async t => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    mockTimers(t)
+    hold()
+    const sends = [...'1234'].map(digit => producer.send(keyed(digit.repeat(5_000))))
+    await requests()
+    stored(remoting.sends[0]!)
+    await requests()
+    t.mock.timers.tick(1_100)
+    stored(remoting.sends[1]!)
+    await requests()
+    assert.deepEqual(
+      remoting.sends.map(({ fields }) => fields.sysFlag & 1),
+      [1, 1, 0]
+    )
+    assert.deepEqual(bodiesOf(remoting.sends[2]!), ['3'.repeat(5_000), '4'.repeat(5_000)])
+    stored(remoting.sends[2]!)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('resolve when they have left if they are one-way, and a refusal is reported', async () => {
+    const errors: Error[] = []
+    const { remoting, producer, hold } = await warmProducer({ onError: error => void errors.push(error) })
+    hold()
+    assert.equal(await producer.sendOneway(keyed('1')), undefined)
+    refused(remoting.sends[0]!, 13, 'no such message')
+    await until('the loss is reported', () => errors.length > 0)
+    assert.match(errors[0]!.message, /a one-way send to broker a .*no such message/)
+    await producer.shutdown()
+  })
+})
+
+describe('the sends of a key on our broker', () => {
+  it('take turns only until the broker is known', async () => {
+    const { remoting, producer, hold, requests } = await newProducer()
+    let respond!: () => void
+    const heartbeat = new Promise<void>(resolve => (respond = resolve))
+    const extFields = { sharedSends: 'true', checksOrder: 'true' }
+    remoting.answers.set(RequestCode.HEART_BEAT, () => heartbeat.then(() => ({ extFields })))
+    hold()
+    const sends = ['1', '2'].map(body => producer.send(keyed(body)))
+    assert.deepEqual(await requests(), [['1']])
+    respond()
+    await settle()
+    sends.push(producer.send(keyed('3')))
+    stored(remoting.sends[0]!)
+    assert.deepEqual(await requests(), [['1'], ['2'], ['3']])
+    remoting.sends.forEach(send => stored(send))
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+})
