@@ -2,7 +2,7 @@ import { type RocketMQError, hasCause, isOverRate } from '../../errors.js'
 import { Heap } from '../../heap.js'
 import { timers } from '../../timers.js'
 import type { AutoList } from './auto-lists.js'
-import { Flight, sharesKey } from './flight.js'
+import { ANY_KEY, Flight, sharesKey } from './flight.js'
 import { type KeyedSend, KeyTurns } from './key-turns.js'
 import type { RetryTimer } from './retry-timer.js'
 import { Sequence } from './sequence.js'
@@ -176,8 +176,9 @@ export class Line {
     for (let send; (send = this.#next()) !== undefined;) {
       if (this.#turns.holds(send)) continue
       const joined = this.#turns.take(send)
-      // A send that has its turn can overtake no other with its key.
-      if (send.keepsPlace) this.#flight.add(send.serial, send.needsTurn ? undefined : send.key, send.address)
+      // A list that has the turns of all its keys overtakes no send with one of those.
+      const key = send.key === ANY_KEY && send.needsTurn ? undefined : send.key
+      if (send.keepsPlace) this.#flight.add(send.serial, key, send.address)
       send.go(this.#state === 'probing', joined)
     }
     this.#isAdvancing = false

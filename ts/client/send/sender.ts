@@ -102,7 +102,10 @@ export class Sender {
 
   /** Whether a send has to wait for the earlier ones with its key, because only our broker keeps their order. */
   needsTurn(content: SendContent, address: string): boolean {
-    return turnKeysOf(content) !== undefined && this.instance.features.latest(address)?.isOwn !== true
+    if (turnKeysOf(content) === undefined) return false
+    const { features } = this.instance
+    // While a connection is replaced, only a broker that checks the order is trusted to be the same again.
+    return (features.of(address)?.isOwn ?? features.latest(address)?.checksOrder) !== true
   }
 
   /** Whether `autoBatch: true` applies to a send. */
