@@ -85,6 +85,14 @@ export function isLostForward(remark: string): boolean {
   return remark.includes('could not forward the request to')
 }
 
+/**
+ * Whether Apache's broker has refused a send because its queue of sends is full, or is being emptied. The response to a
+ * stored list waits in that queue too, and is then dropped (`SendMessageProcessor.java#sendBatchMessage`).
+ */
+export function dropsListResponses(remark: string): boolean {
+  return remark.startsWith('[OVERLOAD]') || remark.startsWith('[PCBUSY_CLEAN_QUEUE]')
+}
+
 /** Whether a successful response to a commit says that the broker has ignored it, because a reset is pending. */
 export function isCommitIgnored(remark: string | undefined): boolean {
   return remark === 'Offset has been previously reset'

@@ -1,7 +1,7 @@
 /** Automatic batching on Apache's broker; Apache's consumer reads what was sent. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { decodeOffsetMessageId, Producer, ResponseCode, SendError, type SendResult } from '../../ts/index.js'
+import { decodeOffsetMessageId, Producer, type SendResult } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 import '../support/background-errors.js'
 import { bodyOf } from '../support/clients/bodies.js'
@@ -96,8 +96,6 @@ describe("automatic batching on Apache's broker", () => {
   it('is answered with one offset id where batches are stored whole, and consumers find ids and offsets as sent', async () => {
     const topic = 'BatchCQ'
     await createTopic(topic, '+queue.type=BatchCQ')
-    // This finds the route. Sends that wait for it are combined only if they have the same time left.
-    await assert.rejects(producer.send({ topic, body: 'not sent' }, () => assert.fail('no queue'), undefined))
     const results = await sendAll(topic, 40)
     assert.equal(new Set(results.map(({ offsetMsgId }) => offsetMsgId)).size, 2)
     await using member = await java.join({ nameServer: nameServer.address, topic, group: topic })
@@ -112,20 +110,17 @@ describe("automatic batching on Apache's broker", () => {
     })
   }
 
-  it('tells every sender when the broker refuses the batch', async () => {
+  it('splits a batch that is too large for the broker, which uses up no retry', async () => {
     const topic = 'Refused'
     await createTopic(topic, '')
     const options = { namesrvAddr: nameServer.address, producerGroup: 'too_large', autoBatch: true }
-    // Retries are combined anew, and could form batches that are small enough.
-    await using large = new Producer({ ...options, batchMaxBytes: 2 * BROKER_MAX_BYTES, retryTimesWhenSendFailed: 0 })
+    const limits = { batchMaxBytes: 2 * BROKER_MAX_BYTES, retryTimesWhenSendFailed: 0, sendMsgTimeout: 10_000 }
+    await using large = new Producer({ ...options, ...limits })
     await large.start()
     await large.send({ topic, body: 'finds the route' })
     const body = Buffer.alloc(2_000)
-    const sends = Array.from({ length: 1.5 * (BROKER_MAX_BYTES / 2_000) }, () => large.send({ topic, body }))
-    for (const outcome of await Promise.allSettled(sends)) {
-      assert.ok(outcome.status === 'rejected' && outcome.reason instanceof SendError)
-      assert.equal(outcome.reason.responseCode, ResponseCode.SYSTEM_ERROR)
-      assert.match(outcome.reason.message, /message body size exceeded/)
-    }
+    const count = 1.5 * (BROKER_MAX_BYTES / 2_000)
+    const results = await Promise.all(Array.from({ length: count }, () => large.send({ topic, body })))
+    assert.equal(new Set(results.map(({ offsetMsgId }) => offsetMsgId)).size, count)
   })
 })

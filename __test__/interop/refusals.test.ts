@@ -95,8 +95,8 @@ describe("a send that Apache's broker refuses", () => {
     const { SYSTEM_ERROR } = ResponseCode
     assert.deepEqual(codes, [SYSTEM_ERROR, SYSTEM_ERROR, SYSTEM_ERROR])
     assert.match(error.message, /after 3 attempts.*message body size exceeded/)
-    // Cut to the size that it takes.
-    const results = await producer.sendBatch(batch, { maxBytes: MAX_MESSAGE_BYTES - 1_000 })
+    assert.deepEqual([error.mayBeStored, error.retryable], [false, false])
+    const results = await producer.sendBatch(batch)
     assert.ok(results.every(({ sendStatus }) => sendStatus === 'SEND_OK'))
   })
 
@@ -111,7 +111,7 @@ describe("a send that Apache's broker refuses", () => {
 
   it('for being busy fails at once without retries, and is otherwise repeated until it is stored', async () => {
     const topic = 'Busy'
-    await using once = await start({ retryTimesWhenSendFailed: 0 })
+    await using once = await start({ retryTimesWhenSendFailed: 0, autoBatch: false })
     await once.send({ topic, body: 'first' })
     const sends = Array.from({ length: 500 }, (_, i) => once.send({ topic, body: `${i}` }))
     const ends = await Promise.allSettled(sends)
@@ -124,7 +124,9 @@ describe("a send that Apache's broker refuses", () => {
     }
     assert.ok(taken.length > 0 && refused.length > 0, `${taken.length} taken, ${refused.length} refused`)
     assert.match(refused[0]!.reason.message, /\[OVERLOAD\]system busy/)
-    await Promise.all(Array.from({ length: 50 }, (_, i) => producer.send({ topic, body: `${i}` }, 60_000)))
+    // While its queue is full, the broker drops the responses to the lists that it has stored.
+    await using patient = await start({ autoBatch: false })
+    await Promise.all(Array.from({ length: 50 }, (_, i) => patient.send({ topic, body: `${i}` }, 60_000)))
   })
 })
 

@@ -175,10 +175,8 @@ export class Producer<Body = MessageBody> {
    *
    * An array goes to one queue, so it is rejected if its ordering keys belong to different queues. {@link sendBatch} splits it.
    *
-   * First attempts to a queue are sent in call order, whether or not you await them. This package's broker stores
-   * concurrent sends with one ordering key in that order, also through a failover. The retry of a send that may go to
-   * any queue can arrive out of order. Apache's broker may reorder any concurrent sends, so there await each send where
-   * order matters.
+   * Sends with one ordering key are stored in the order of their calls, whether or not you await them, on this
+   * package's broker and on Apache's. Sends without a key can be stored out of order.
    *
    * @throws InvalidArgumentError if the message is invalid
    * @throws RouteError if the topic has no route

@@ -210,6 +210,23 @@ describe('after a broker has said that it is busy', () => {
     await producer.shutdown()
   })
 
+  it('it gets no lists for ten seconds if its queue was full, because it would drop their responses', async t => {
+    const { remoting, producer } = await warmProducer()
+    mockTimers(t)
+    remoting.onSend = send => {
+      remoting.onSend = stored
+      refused(send, 2, '[OVERLOAD]system busy, start flow control for a while')
+    }
+    await burst(producer, 3)
+    t.mock.timers.tick(10_000)
+    await burst(producer, 3)
+    assert.deepEqual(
+      remoting.sends.map(send => bodiesOf(send).length),
+      [3, 1, 1, 1, 3]
+    )
+    await producer.shutdown()
+  })
+
   it('sends that may go anywhere do not wait for it while another broker has room', async () => {
     const { remoting, producer, requests } = await afterRefusal({ a: 1, b: 1 })
     const sending = burst(producer, 600, 1_000)

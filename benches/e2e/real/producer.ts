@@ -106,6 +106,7 @@ export async function startSender(connection: Connection, request: RowRequest): 
   if (call === 'selector') {
     return { ...calls, send: () => producer.send(message(next), selectMessageQueueByHash, customerOf(next++)) }
   }
+  if (call === 'timeout') return { ...calls, send: () => producer.send(message(next++), { timeoutMs: 20_000 }) }
   if (call === 'signal') {
     const shutdown = new AbortController()
     return { ...calls, send: () => producer.send(message(next++), { signal: shutdown.signal }) }

@@ -12,7 +12,7 @@ export interface Row {
   /** `event` has a key, one of 8 tags and 3 properties. The shapes after it vary that. */
   readonly shape: 'bare' | 'event' | 'ordered' | 'spread' | 'timer' | 'text' | 'instance' | 'identified'
   /** How a message is passed to the producer, if not by a plain `send()`. */
-  readonly call?: 'signal' | 'selector' | 'stream'
+  readonly call?: 'signal' | 'timeout' | 'selector' | 'stream'
   readonly namespace?: string
   readonly emptyHook?: true
   readonly autoBatch?: true
@@ -74,7 +74,8 @@ export const ROWS: readonly Row[] = [
   { name: 'API: signal', shape: 'event', call: 'signal', onlyOurs: true },
   { name: 'API: selector', shape: 'event', call: 'selector', onlyOurs: true },
   { name: 'API: deduplication id', shape: 'identified', onlyOurs: true },
-  { name: 'API: empty hook', shape: 'event', emptyHook: true, onlyOurs: true },
+  { name: 'API: empty hook', shape: 'event', emptyHook: true, notInJava: true },
+  { name: 'API: timeoutMs', shape: 'event', call: 'timeout', notInJava: true },
   { name: 'API: stream', shape: 'event', call: 'stream', onlyOurs: true },
   { name: 'OpenTelemetry, 1 % sampled', shape: 'event', openTelemetry: true, notInJava: true },
   { name: 'message trace', shape: 'event', enableTrace: true },

@@ -1,3 +1,4 @@
+import { dropsListResponses } from '../../causes.js'
 import { BrokerError, RocketMQError } from '../../errors.js'
 import { MessageConst, encodeProperty } from '../../message/properties.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
@@ -13,6 +14,8 @@ const FIRST_SENDS = 8
 const MAX_FIRST_WAIT_MS = 250
 /** An operator may raise the broker's limit, and a list may have been refused for one invalid message. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
+/** For so long after it was last overloaded, a broker that drops the responses to lists gets single sends. */
+const OVERLOAD_MEMORY_MS = 10_000
 /** The properties of a message in a list must leave room for those that are added. */
 const MAX_PROPERTIES_BYTES = 30_000
 const NO_PROPERTIES = Buffer.alloc(0)
@@ -32,6 +35,7 @@ export class ListSupport {
   readonly #sender: Sender
   readonly #brokerName: string
   #refused: { readonly maxBytes: number; readonly untilMs: number } | undefined
+  #overloadedAtMs: number | undefined
   /** From the last response that has acknowledged a send. */
   #stored: { readonly regionId: string; readonly traceOn: boolean; readonly properties: Buffer } | undefined
   /** Where a first burst waits until it is known whether it can leave in lists. Undefined afterwards. */
@@ -61,7 +65,7 @@ export class ListSupport {
     // A list has one sysFlag for all its messages, so it holds none that is compressed.
     if (labels === undefined || sysFlag !== 0) return false
     if (entryBytes - bodyBytes > MAX_PROPERTIES_BYTES || 2 * entryBytes > this.maxBytes) return false
-    return this.#sender.lists!.isAutoBatch || this.#isKnownAsApache(address)
+    return this.#sender.lists!.isAutoBatch || (this.#isKnownAsApache(address) && !this.#isOverloaded)
   }
 
   /**
@@ -100,8 +104,9 @@ export class ListSupport {
     if (this.#firstWait !== undefined) this.#endFirstWaitIfKnown(this.#firstWait.address)
   }
 
-  /** An attempt has failed. The waiting sends may have to find another broker. */
-  noteFailure(): void {
+  noteFailure(error: RocketMQError): void {
+    if (error instanceof BrokerError && dropsListResponses(error.remark)) this.#overloadedAtMs = timers.now()
+    // The waiting sends may have to find another broker.
     if (this.#firstWait !== undefined) this.#endFirstWait()
   }
 
@@ -109,6 +114,10 @@ export class ListSupport {
   noteRefusal(error: BrokerError, listBytes: number): void {
     const maxBytes = takesNoLists(error) ? 0 : Math.min(this.maxBytes, Math.floor(listBytes / 2))
     this.#refused = { maxBytes, untilMs: timers.now() + REFUSAL_MEMORY_MS }
+  }
+
+  get #isOverloaded(): boolean {
+    return this.#overloadedAtMs !== undefined && timers.now() - this.#overloadedAtMs < OVERLOAD_MEMORY_MS
   }
 
   /** Whether enough is known to make its messages in a list the same as single ones. */

@@ -352,7 +352,7 @@ export class Send implements LineSend, AbortListener {
     if (faults !== undefined) {
       noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
-    this.#outlet.listSupport.noteFailure()
+    this.#outlet.listSupport.noteFailure(error)
     checkRoute(this.#sender, this.#content.topic, this.address, error)
     if (isOverRate(error) && this.#isPacedBy(error)) this.#quotas.refused(this.#content.topic)
     this.#attemptFailed(error, outcome)
