@@ -8,9 +8,12 @@ const PROBE_INTERVAL_MS = 1_000
 /** Without a group it has no effect. Any response will do, also a refusal. */
 const PROBE = { code: RequestCode.UNREGISTER_CLIENT, extFields: { clientID: 'probe' } }
 
-interface Sickness {
-  readonly fault: string
+interface Probed {
   probeAtMs: number
+}
+
+interface Sickness extends Probed {
+  readonly fault: string
 }
 
 /**
@@ -22,6 +25,8 @@ export class ServerHealth {
   readonly #probeTimeoutMs: number
   /** By address. */
   readonly #sick = new Map<string, Sickness>()
+  /** By address, when {@link watch} may probe a server again. */
+  readonly #watched = new Map<string, Probed>()
 
   constructor(remoting: Remoting, probeTimeoutMs: number) {
     this.#remoting = remoting
@@ -42,8 +47,15 @@ export class ServerHealth {
   isSick(address: string): boolean {
     const sickness = this.#sick.get(address)
     if (sickness === undefined) return false
-    if (timers.now() >= sickness.probeAtMs) void this.#probe(address, sickness)
+    if (timers.now() >= sickness.probeAtMs) void this.#probe(address, sickness, this.#probeTimeoutMs)
     return true
+  }
+
+  /** A server has got one-way sends, which cannot show that it hangs. While they go on, it is probed. */
+  watch(address: string, timeoutMs: number): void {
+    const watched = this.#watched.get(address)
+    if (watched === undefined) this.#watched.set(address, { probeAtMs: timers.now() + PROBE_INTERVAL_MS })
+    else if (timers.now() >= watched.probeAtMs) void this.#probe(address, watched, timeoutMs)
   }
 
   /** @throws ConnectionError if the server is sick, for a caller that should not wait for it */
@@ -57,9 +69,9 @@ export class ServerHealth {
     return healthy.length > 0 ? healthy : servers
   }
 
-  async #probe(address: string, sickness: Sickness): Promise<void> {
-    sickness.probeAtMs = Infinity
-    await this.#remoting.invoke(address, PROBE, patient(this.#probeTimeoutMs, undefined)).catch(() => undefined)
-    sickness.probeAtMs = timers.now() + PROBE_INTERVAL_MS
+  async #probe(address: string, server: Probed, timeoutMs: number): Promise<void> {
+    server.probeAtMs = Infinity
+    await this.#remoting.invoke(address, PROBE, patient(timeoutMs, undefined)).catch(() => undefined)
+    server.probeAtMs = timers.now() + PROBE_INTERVAL_MS
   }
 }

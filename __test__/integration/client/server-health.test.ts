@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Compressor } from '../../../ts/message/compressor.js'
+import { MessageQueue } from '../../../ts/message/message-queue.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
@@ -31,12 +32,19 @@ async function twoMasters(t: TestContext, options: Partial<ProducerOptions> = {}
   const b = await pausable(t)
   cluster.addresses.set('b', b.address)
   const namesrvAddr = cluster.nameServerAddress
-  const producer = new Producer({ namesrvAddr, producerGroup: 'pg', onError: allow(OUTAGE), ...options })
+  // The tests count requests.
+  const producer = new Producer({
+    namesrvAddr,
+    producerGroup: 'pg',
+    autoBatch: false,
+    onError: allow(OUTAGE),
+    ...options
+  })
   await producer.start()
   t.after(() => producer.shutdown().then(() => cluster[Symbol.asyncDispose]()))
   const send = async () => (await producer.send({ topic: 'T', body: 'b' })).messageQueue.brokerName
   await until('b is used', async () => (await send()) === 'b')
-  return { cluster, b, send }
+  return { cluster, b, producer, send }
 }
 
 describe('a sick master', { concurrency: true }, () => {
@@ -58,6 +66,32 @@ describe('a sick master', { concurrency: true }, () => {
       await until('b is used again', async () => (await send()) === 'b')
     })
   }
+
+  it('is avoided by a producer that sends only one-way', async t => {
+    const { cluster, b, producer } = await twoMasters(t, { onError: allow(OUTAGE, /one-way send/) })
+    b.pause()
+    await until(
+      'a gets a whole round',
+      async () => {
+        const before = cluster.sends.length
+        for (let n = 0; n < 4; n++) await producer.sendOneway({ topic: 'T', body: 'b' })
+        // It follows them on their connection.
+        await producer.send({ topic: 'T', body: 'b' }, new MessageQueue('T', 'a', 0))
+        return cluster.sends.length - before === 5
+      },
+      { timeoutMs: 20_000 }
+    )
+    b.resume()
+  })
+
+  it('does not keep the first request to a topic from another master', async t => {
+    const { cluster, b, producer } = await twoMasters(t)
+    b.pause()
+    const before = cluster.sends.length
+    await assert.rejects(producer.request({ topic: 'T', body: 'ping' }, new MessageQueue('T', 'a', 0), 2_400))
+    assert.equal(cluster.sends.length, before + 1)
+    b.resume()
+  })
 
   it('is avoided while it refuses connections, also without retries', async t => {
     const { b, send } = await twoMasters(t, { retryTimesWhenSendFailed: 0 })

@@ -222,20 +222,25 @@ it("an attempt in a fixed queue of Apache's broker is not cut short", async t =>
   )
 })
 
-it('the sends for a master that is away leave room for the others', async t => {
-  const options = { backPressureForAsyncSendNum: 10, onBackPressure: 'fail' }
-  const { remoting, producer, brokers, settled } = await setUp(t, { options })
-  const { brokerName: sick } = (await settled(producer.send(KEYED))).messageQueue
-  remoting.healthHandler(`${sick}:10911`, 'refused')
-  brokers.fail = name => (name === sick ? DOWN : undefined)
-  const failures = []
-  for (let count = 0; count < 20; count++) {
-    failures.push(producer.send(KEYED).catch(error => error.code))
-    await settled(producer.send(MESSAGE))
-    t.mock.timers.tick(100)
-  }
-  assert.deepEqual([...new Set(await settled(Promise.all(failures)))], ['RMQ_SEND', 'RMQ_BUSY'])
-})
+for (const [state, failure] of [
+  ['is away', DOWN],
+  ['keeps refusing', { code: 14, remark: 'the disk is full' }]
+] as const) {
+  it(`the sends for a master that ${state} leave room for the others`, async t => {
+    const options = { backPressureForAsyncSendNum: 10, onBackPressure: 'fail' }
+    const { remoting, producer, brokers, settled } = await setUp(t, { options })
+    const { brokerName: sick } = (await settled(producer.send(KEYED))).messageQueue
+    if (failure === DOWN) remoting.healthHandler(`${sick}:10911`, 'refused')
+    brokers.fail = name => (name === sick ? failure : undefined)
+    const failures = []
+    for (let count = 0; count < 20; count++) {
+      failures.push(producer.send(KEYED).catch(error => error.code))
+      await settled(producer.send(MESSAGE))
+      t.mock.timers.tick(100)
+    }
+    assert.deepEqual([...new Set(await settled(Promise.all(failures)))], ['RMQ_SEND', 'RMQ_BUSY'])
+  })
+}
 
 for (const [what, registered, keepsKeys] of [
   ['has lost the topic gives up its keys at once', { a: {}, b: {} }, false],

@@ -145,11 +145,6 @@ describe('a request', () => {
       /not sent: it found no route.*127\.0\.0\.1:9876/
     ],
     [
-      'a heartbeat',
-      (remoting: FakeRemoting) => remoting.answers.set(RequestCode.HEART_BEAT, never),
-      /not sent: .*heartbeat/
-    ],
-    [
       'the send',
       (remoting: FakeRemoting) => (remoting.onSend = () => undefined),
       /no broker acknowledged it within 700 ms/

@@ -299,7 +299,7 @@ export class Batch implements RequestWaiter, AbortListener {
   }
 
   #transmit(slab: Slab, leftMs: number): void {
-    const { instance, onewayAddresses } = this.#sender
+    const { instance, onewayAddresses, settings } = this.#sender
     if (this.lists !== undefined && (this.lists.all.length < this.count || this.#sender.lists!.isAutoBatch)) {
       this.#listRequests = new ListRequests(this.#sender, this.#outlet, this, this.lists)
       this.#token = this.#listRequests.submit(slab, leftMs)
@@ -310,7 +310,10 @@ export class Batch implements RequestWaiter, AbortListener {
     const { template } = this.#outlet
     if (this.requestMs === 0) {
       onewayAddresses.add(to)
-      return instance.remoting.sendOneway(to, template, entries, this)
+      instance.remoting.sendOneway(to, template, entries, this)
+      // With only one broker, there would be no other to go to.
+      if (onewayAddresses.size > 1) instance.health.watch(to, settings.sendMsgTimeout)
+      return
     }
     this.#isShared = this.#outlet.sharesFrames(this.address)
     this.#token = this.submitEntries(entries, leftMs, this)

@@ -56,12 +56,11 @@ export class Destination {
     return features.latest(routes.masterAddress(this.brokerName) ?? '')?.isOwn !== true
   }
 
-  /** Whether it is tied to a plain master that is away, while other masters of its topic work. */
+  /** Whether it is tied to a plain master that takes no sends, while other masters of its topic do. */
   get isLeftBehind(): boolean {
     const { instance, table } = this.#sender
-    if (this.mayMove || !instance.isMasterAway(this.brokerName) || instance.masters.failsOver(this.brokerName))
-      return false
-    return table.get(this.mq!.topic)?.messageQueues.some(mq => !instance.isMasterAway(table.brokerNameOf(mq))) === true
+    if (this.mayMove || !this.#isStuck(this.mq!) || instance.masters.failsOver(this.brokerName)) return false
+    return table.get(this.mq!.topic)?.messageQueues.some(mq => this.#isWorkingElsewhere(mq)) === true
   }
 
   /** An attempt may be stored. A broker that is not replaced when it fails would use up the timeout, so then it may still move. */
@@ -91,6 +90,16 @@ export class Destination {
     // As in `DefaultMQProducerImpl.java#sendDefaultImpl`.
     if (faults !== undefined && mode !== 'callback') info.resetIndex()
     return byPriority(info, queueOfRetry(this.#sender, info, attempts), priority)
+  }
+
+  /** Whether its master is away, or keeps refusing the sends to it. */
+  #isStuck(mq: MessageQueue): boolean {
+    const { instance, table, lines } = this.#sender
+    return instance.isMasterAway(table.brokerNameOf(mq)) || lines.of(mq).isFailing
+  }
+
+  #isWorkingElsewhere(mq: MessageQueue): boolean {
+    return this.#sender.table.brokerNameOf(mq) !== this.brokerName && !this.#isStuck(mq)
   }
 
   /** @param home the broker of its deduplication ids */

@@ -78,6 +78,11 @@ export class Line {
     return this.#flight.isEmpty && this.#first() === undefined
   }
 
+  /** Whether its sends wait for a broker that has failed them, and has stored none since. */
+  get isFailing(): boolean {
+    return this.outage !== undefined
+  }
+
   get hasAttemptInFlight(): boolean {
     return !this.#flight.isEmpty
   }

@@ -531,7 +531,7 @@ export class Send implements LineSend, AbortListener {
   #turnAway(): void {
     const { backPressure, retryTimer } = this.#sender
     const { brokerName } = this.#place
-    const what = `to topic ${this.#content.topic} cannot wait for broker ${brokerName}, which is away, beyond half of the limits`
+    const what = `to topic ${this.#content.topic} cannot wait for broker ${brokerName}, which is away or refuses sends, beyond half of the limits`
     this.#stage = 'room'
     this.#watch()
     // Not at once, or a caller that repeats it in a loop would block the event loop.

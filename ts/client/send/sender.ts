@@ -124,7 +124,7 @@ export class Sender {
     return Math.min(...[...names].map(name => this.#outlets.get(name)?.listSupport.maxBytes ?? Infinity))
   }
 
-  /** The sends for a master that is away get only half of back-pressure's room, or they would stop all others. */
+  /** The sends for a master that takes none get only half of back-pressure's room, or they would stop all others. */
   crowdsOutOthers(place: Destination, { bulk }: SendPlan): boolean {
     return this.backPressure.isHalfFull && bulk === undefined && place.isLeftBehind
   }

@@ -2,7 +2,8 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
-import { pauseInBackground } from '../../timers.js'
+import { MAX_ABSENCE_MS } from '../../route/key-queues.js'
+import { pauseInBackground, timers } from '../../timers.js'
 import { Continuity } from './continuity.js'
 import type { Claim, HandOver } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
@@ -27,6 +28,14 @@ export interface PendingQueue {
 interface Interrupted {
   readonly reader: QueueReader
   readonly expectedOffsets: readonly number[]
+}
+
+/** How far this member had come in a queue that it has given up, without being able to store that. */
+interface Unstored {
+  readonly offset: number
+  readonly expectedOffsets: readonly number[]
+  readonly continuity: Continuity
+  readonly untilMs: number
 }
 
 /** What an assignment needs of its member. */
@@ -61,6 +70,8 @@ export class Assignment {
   readonly #superseded = new Map<string, number>()
   /** What a broadcasting member last read of the queues that it gave up. Their topic may be recreated before they return. */
   readonly #formerQueues = new Map<string, Continuity>()
+  /** A master that restarts takes its queues out of the route before their offsets can be stored. */
+  readonly #unstored = new Map<string, Unstored>()
   #closed = false
 
   constructor(context: AssignmentContext) {
@@ -244,8 +255,29 @@ export class Assignment {
     if (isOurs) {
       offsets.release?.([messageQueue.key])
       await offsets.persist(messageQueue)
+      this.#keepIfUnstored(reader, offsets.readFromMemory(messageQueue), offsets.expectedInStore(messageQueue))
     }
     if (!this.#readers.has(messageQueue.key)) await this.#release(messageQueue)
+  }
+
+  #keepIfUnstored({ messageQueue, continuity }: QueueReader, offset: number, expectedOffsets: readonly number[]): void {
+    const isStored = expectedOffsets.every(stored => stored >= offset)
+    if (isStored || this.#context.explicitCommit || continuity.topicWasMissing) return
+    continuity.requireCheck()
+    this.#unstored.set(messageQueue.key, {
+      offset,
+      expectedOffsets,
+      continuity,
+      untilMs: timers.now() + MAX_ABSENCE_MS
+    })
+  }
+
+  /** This member's own progress, if the queue has soon come back to it, and nobody else has consumed it. */
+  #unstoredOf(mq: MessageQueue, stored: number): Unstored | undefined {
+    const unstored = this.#unstored.get(mq.key)
+    if (unstored === undefined || timers.now() >= unstored.untilMs) return undefined
+    if (this.#context.handOver.lockOf?.(mq)?.contested === true) return undefined
+    return unstored.expectedOffsets.includes(stored) ? unstored : undefined
   }
 
   #release(mq: MessageQueue): Promise<void> {
@@ -282,8 +314,9 @@ export class Assignment {
     }
     if (interrupted !== undefined) abandon(interrupted.reader)
     if (this.#closed || this.#pending.has(mq.key) || this.#readers.has(mq.key) || this.#leaving.has(mq.key)) return
-    if (interrupted === undefined) await this.#release(mq)
-    else this.#startLeaving(interrupted.reader)
+    if (interrupted === undefined) return this.#release(mq)
+    this.#keepIfUnstored(interrupted.reader, interrupted.reader.consumedOffset, interrupted.expectedOffsets)
+    this.#startLeaving(interrupted.reader)
   }
 
   #acquired({ mq, resetTo }: PendingQueue, stored: number, interrupted: Interrupted | undefined): void {
@@ -297,11 +330,13 @@ export class Assignment {
     // After another member has replayed older messages, skipping to our unstored progress would break the order.
     const isUntouched =
       interrupted?.expectedOffsets.includes(stored) === true && handOver.lockOf?.(mq)?.contested === false
-    const offset = isUntouched ? interrupted.reader.consumedOffset : stored
+    const unstored = this.#unstoredOf(mq, stored)
+    const offset = isUntouched ? interrupted.reader.consumedOffset : (unstored?.offset ?? stored)
     const isNewGroup = offsets.readFromMemory(mq) < 0
     // Recorded now, so that the next owner continues here if nothing is consumed until then.
     if (!explicitCommit) offsets.update(mq, offset, false)
-    const continuity = previous?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
+    const continuity =
+      (previous ?? unstored)?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
     this.#startReader(mq, { offset, isNewGroup, continuity }, previous)
   }
 
@@ -342,6 +377,7 @@ export class Assignment {
       void previous.processQueue.drain(handOver.drainTimeoutMs).then(() => processQueue.ended())
     }
     this.#formerQueues.delete(mq.key)
+    this.#unstored.delete(mq.key)
     this.#readers.set(mq.key, reader)
     reader.read()
   }

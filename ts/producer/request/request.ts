@@ -17,6 +17,9 @@ import type { SendArguments } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
 import { timers } from '../../timers.js'
 
+/** The first request to a topic waits for at most this share of its time until all brokers know this client. */
+const HEARTBEAT_SHARE = 1 / 3
+
 /** Called when a request completes, with an error or the reply (`client/producer/RequestCallback.java`). */
 export type RequestCallback = ResultCallback<MessageExt>
 
@@ -80,7 +83,7 @@ export class PendingRequests {
   ): Promise<void> {
     try {
       if (!this.#registered.has(message.topic)) {
-        await registerWithBrokers(context, message.topic)
+        await registerWithBrokers(context, message.topic, args.timeoutMs * HEARTBEAT_SHARE)
         this.#registered.add(message.topic)
       }
       const timeoutMs = request.leftMs()
@@ -192,12 +195,8 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     if (table.get(this.#topic) === undefined) {
       return `was not sent: it found no route ${within}: ${instance.nameServerApi.awaited}`
     }
-    if (this.progress === 'GREETING') {
-      return (
-        `was not sent: not every broker responded to this client's heartbeat ${within}; check that ` +
-        'the brokers are running and reachable'
-      )
-    }
+    if (this.progress === 'GREETING')
+      return `was not sent: its route and the brokers' heartbeats did not come ${within}`
     return (
       `failed to be sent: no broker acknowledged it ${within}, so it may or may not be stored; check that the brokers of the ` +
       'topic are running and reachable, or raise timeoutMs'

@@ -1,4 +1,5 @@
 import { asRocketMQError } from '../../errors.js'
+import { timers } from '../../timers.js'
 import type { ProducerContext } from './context.js'
 
 /**
@@ -6,14 +7,22 @@ import type { ProducerContext } from './context.js'
  * half message of a transaction. Otherwise they would learn of it only at the next periodic heartbeat
  * (`impl/producer/DefaultMQProducerImpl.java#prepareSendRequest`).
  *
+ * @param maxWaitMs for the responses. One broker may hang while the others could serve the send
  * @throws RouteError when the topic cannot be found
  */
-export async function registerWithBrokers({ instance, table }: ProducerContext, topic: string): Promise<void> {
+export async function registerWithBrokers(
+  { instance, table }: ProducerContext,
+  topic: string,
+  maxWaitMs = 0
+): Promise<void> {
   if (table.get(topic) === undefined) {
     await table.find(topic).catch((error: unknown) => {
       // The send waits for a route that may come back, and brokers get a heartbeat as soon as a route lists them.
       if (!asRocketMQError(error).outage) throw error
     })
   }
-  await instance.sendHeartbeatToAllBrokers()
+  let timer: NodeJS.Timeout | undefined
+  const waitedEnough = new Promise(resolve => (timer = timers.setTimeout(resolve, maxWaitMs)))
+  await Promise.race([instance.sendHeartbeatToAllBrokers(), waitedEnough])
+  timers.clearTimeout(timer)
 }

@@ -1,0 +1,45 @@
+/** One of two plain masters restarts, which takes its queues out of the route for a moment. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { Admin, MessageQueue, NameServer, Producer, PushConsumer, startServer } from '../../../ts/index.js'
+import { NOT_FOUND, OUTAGE, allowInFile } from '../../support/background-errors.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
+
+allowInFile(OUTAGE, NOT_FOUND)
+
+for (const orderly of [false, true]) {
+  it(`a consumer goes on where it was, although it could not store that: orderly ${orderly}`, async () => {
+    await using nameServer = await NameServer.start({ port: 0 })
+    using directory = new TemporaryDirectory()
+    const namesrvAddr = nameServer.address
+    const startB = () =>
+      startServer({ nameServers: [namesrvAddr], dataDir: directory.path, config: { brokerName: 'b' } })
+    await using _a = await startServer({ nameServers: [namesrvAddr], config: { brokerName: 'a' } })
+    await using b = await startB()
+    await using admin = new Admin({ namesrvAddr })
+    await using producer = new Producer({ namesrvAddr, producerGroup: 'shop', sendMsgTimeout: 30_000 })
+    await Promise.all([admin.start(), producer.start()])
+    await admin.topics.create('Orders', { readQueueNums: 1, writeQueueNums: 1 })
+    const send = (body: string) => producer.send({ topic: 'Orders', body }, new MessageQueue('Orders', 'b', 0))
+
+    const seen: string[] = []
+    const intervals = { pollNameServerInterval: 100, persistConsumerOffsetInterval: 600_000 }
+    await using consumer = new PushConsumer({ namesrvAddr, consumerGroup: 'billing', ...intervals })
+    const handle = ({ body }: { body: Buffer }): void => void seen.push(`${body}`)
+    if (orderly) consumer.subscribe('Orders', '*', handle, { orderly })
+    else consumer.subscribe('Orders', '*', handle)
+    await consumer.start()
+    await send('before')
+    await until('it is handled', () => seen.length === 1)
+
+    await b.shutdown()
+    const isOnB = ({ topic, brokerName }: MessageQueue): boolean => topic === 'Orders' && brokerName === 'b'
+    await until('the queue is given up', () => !consumer.assignedMessageQueues.some(isOnB))
+    await using _restarted = await startB()
+    await send('after')
+    await until('the next is handled', () => seen.includes('after'))
+    assert.deepEqual(seen, ['before', 'after'])
+    await Promise.all([consumer.shutdown(), producer.shutdown()])
+  })
+}
