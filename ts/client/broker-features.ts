@@ -1,14 +1,16 @@
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
-import { isBefore5 } from '../remoting/version.js'
+import { copiesListHeader, isBefore5 } from '../remoting/version.js'
 import { encodeHeartbeat } from './heartbeat.js'
 import { patient } from './patient.js'
 import type { Remoting } from './remoting.js'
 
 /** What the broker at the other end of a connection can do. */
 export interface Features {
-  /** A 4.x broker accepts timers and batch headers, but stores them incorrectly. */
+  /** A 4.x broker accepts timers, but delivers them at once. */
   readonly isBefore5: boolean
+  /** See {@link copiesListHeader}. */
+  readonly copiesListHeader: boolean | undefined
   /** Whether it takes sends that share a frame. */
   readonly takesSharedFrames: boolean
   /** Whether it checks the numbers of attempts, so that none overtakes another. */
@@ -23,12 +25,13 @@ export interface Features {
 
 /** The features in the response to a heartbeat. Brokers up to 0.5.0 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
-  if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, checksOrder: false, isOwn: false }
+  const ofApache = { copiesListHeader: copiesListHeader(version), takesSharedFrames: false, checksOrder: false }
+  if (isBefore5(version)) return { ...ofApache, isBefore5: true, isOwn: false }
   const { sharedSends, checksOrder, wireCompression, maxRetryDelayMs } = extFields
-  if (sharedSends === undefined)
-    return { isBefore5: false, takesSharedFrames: false, checksOrder: false, isOwn: undefined }
+  if (sharedSends === undefined) return { ...ofApache, isBefore5: false, isOwn: undefined }
   return {
     isBefore5: false,
+    copiesListHeader: false,
     takesSharedFrames: sharedSends === 'true',
     checksOrder: checksOrder === 'true',
     isOwn: true,

@@ -58,9 +58,20 @@ describe('Apache RocketMQ 5.3.1', () => {
   })
 
   describe('directly', { concurrency: true }, () => {
-    itSendsAndConsumes('Direct', () => direct, "the broker replaces each message's id and keys with the header's")
+    itSendsAndConsumes('Direct', () => direct)
     itDeliversTimers('Direct', () => direct)
     itRunsJobs('Direct', () => direct)
+
+    it('gives a batch its id only for a topic with queues of type BatchCQ, which delivers none without', async () => {
+      const { at, sending, consuming } = await prepareTopic(direct, 'DirectWhole')
+      const topic = 'DirectBatchQueues'
+      await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1, attributes: { 'queue.type': 'BatchCQ' } })
+      await using producer = await startProducer(at, sending)
+      await until('its route is there', () => producer.fetchPublishMessageQueues(topic))
+      await producer.send(['1', '2'].map(body => ({ topic, body })))
+      await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+      await consumer.untilReceived(2)
+    })
   })
 
   // One at a time, because `mqadmin producer` lists all producers of the broker.
@@ -81,7 +92,7 @@ describe('Apache RocketMQ 5.3.1', () => {
   }
 
   describe("through the proxy's remoting port", { concurrency: true }, () => {
-    itSendsAndConsumes('Proxy', () => proxied, 'the proxy refuses a batch without the field bname')
+    itSendsAndConsumes('Proxy', () => proxied)
     // It does not take a message with `delayMs` for one of the type DELAY.
     itDeliversTimers('Proxy', () => proxied, { delayTimeSec: 2 })
     itRefusesPop(

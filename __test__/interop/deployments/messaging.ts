@@ -54,15 +54,11 @@ export async function prepareTopic(at: Deployment, name: string, type?: string) 
   return { at, topic, sending, consuming }
 }
 
-/**
- * Defines the tests. Topics and groups begin with `prefix`, so they can run concurrently.
- *
- * @param batchDefect why the test of batches is known to fail on this deployment
- */
-export function itSendsAndConsumes(prefix: string, deployment: () => Deployment, batchDefect?: string): void {
+/** Defines the tests. Topics and groups begin with `prefix`, so they can run concurrently. */
+export function itSendsAndConsumes(prefix: string, deployment: () => Deployment): void {
   const prepare = (name: string, type?: string) => prepareTopic(deployment(), prefix + name, type)
 
-  it('keeps the id, keys and ordering key of each message in a batch', { todo: batchDefect }, async () => {
+  it('keeps the id, keys and ordering key of each message in a batch', async () => {
     const { at, topic, sending, consuming } = await prepare('Batch', 'FIFO')
     await using producer = await startProducer(at, { ...sending, autoBatch: true })
     const messages = numbered('m', 6).map(body => ({ topic, body, keys: body, orderingKey: body }))
@@ -77,17 +73,22 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment,
     )
   })
 
-  it('delivers 300 concurrent sends with a few ordering keys', async () => {
+  it('keeps the order of five keys among 300 concurrent sends, and the id and key of each', async () => {
     const { at, topic, sending, consuming } = await prepare('Burst', 'FIFO')
     await using producer = await startProducer(at, sending)
     const bodies = numbered('m', 300)
     const results = await Promise.all(
       bodies.map((body, index) => producer.send({ topic, body, orderingKey: `key${index % 5}` }))
     )
-    assert.deepEqual(new Set(results.map(({ sendStatus }) => sendStatus)), new Set(['SEND_OK']))
     await using consumer = await TestConsumer.start(at, { ...consuming, topic })
-    await consumer.untilReceived(bodies.length)
-    assert.deepEqual(consumer.bodies, bodies)
+    const received = await consumer.untilReceived(bodies.length)
+    const byBody = new Map(received.map(message => [`${message.body}`, message]))
+    for (const [index, { msgId, queueOffset }] of results.entries()) {
+      const message = byBody.get(bodies[index]!)!
+      assert.deepEqual([message.msgId, message.orderingKey], [msgId, `key${index % 5}`])
+      assert.ok(message.queueOffset.equals(queueOffset))
+      assert.ok(index < 5 || queueOffset.greaterThan(results[index - 5]!.queueOffset), `${index} is out of order`)
+    }
   })
 
   for (const orderly of [false, true]) {

@@ -110,6 +110,24 @@ describe('concurrent sends', () => {
     await producer.shutdown()
   })
 
+  for (const [server, version, expected] of [
+    ['a current broker', 513, ['a: a b a']],
+    ['a broker that copies the header into each message', 475, ['undefined: a b a']],
+    ['a proxy, which may have such a broker', 0, ['a: a a', 'b: b']]
+  ] as const) {
+    it(`keep their own ordering keys on ${server}`, async () => {
+      const { remoting, producer } = await newProducer()
+      remoting.answers.set(RequestCode.HEART_BEAT, () => ({ version }))
+      await burst(producer, 1)
+      await settle()
+      await Promise.all([...'aba'].map(key => producer.send({ topic: 'T', body: key, orderingKey: key })))
+      const describeRequest = (send: FakeSend): string =>
+        `${decodeProperties(send.fields.properties).get('__SHARDINGKEY')}: ${bodiesOf(send).join(' ')}`
+      assert.deepEqual(remoting.sends.slice(1).map(describeRequest), expected)
+      await producer.shutdown()
+    })
+  }
+
   it('count one by one for back-pressure', async () => {
     const { remoting, producer, hold, requests } = await warmProducer({ backPressureForAsyncSendNum: 10 })
     hold()

@@ -4,7 +4,6 @@ import { type UnusualFields, sendRequest } from '../../remoting/send-header.js'
 import { ALL_ENTRIES, type RemotingRequest, type RequestWaiter } from '../../remoting/types.js'
 import type { AutoList } from './auto-lists.js'
 import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
-import { listFor } from './content.js'
 import type { Outlet } from './outlet.js'
 import { outcomeOf } from './response.js'
 import type { Send } from './send.js'
@@ -46,9 +45,7 @@ export function needsOwnRequest(
  */
 export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): AutoList | undefined {
   const { mq, address, isBulk, timeoutMs, requestMs, mayMove } = attempt
-  const content = attempt.content.batch
-    ? listFor(sender.instance.features.of(address), attempt.content)
-    : attempt.content
+  const content = attempt.content.batch ? sender.listHeaders.fit(address, attempt.content) : attempt.content
   const outlet = sender.outletOf(sender.table.brokerNameOf(mq))
   if (needsOwnRequest(sender, content, attempt.unusual)) {
     sendAlone(sender, outlet, send, { ...attempt, content })

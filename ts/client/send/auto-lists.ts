@@ -2,6 +2,7 @@ import { FIXED_BYTES } from '../../message/batch.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MAX_PROPERTIES_BYTES } from '../../message/properties.js'
 import { turnKeysOf } from './content.js'
+import type { ListRules } from './list-support.js'
 import type { PublishTable } from './publish-table.js'
 import { mayShareNumber } from './sequence.js'
 import type { ListSettings, SendContent } from './types.js'
@@ -43,32 +44,30 @@ export class AutoLists {
   hasKeys = false
   readonly #settings: ListSettings
   readonly #table: PublishTable
-  readonly #brokerMaxBytes: number
-  /** By the key of a queue, its last list. Only that may grow, or sends would overtake each other. */
-  readonly #lastOfQueue = new Map<string, AutoList>()
+  /** By {@link #orderOf}, the last list. Only that may grow, or sends would overtake each other. */
+  readonly #lastInOrder = new Map<string, AutoList>()
+  /** The keys of the queues that those are for. */
+  readonly #orderedQueues = new Set<string>()
   /** The lists of the sends that keep no order: by topic if any queue will do, and otherwise by the key of a queue. */
   readonly #unordered = new Map<string, AutoList[]>()
 
-  /** @param addedProperties are appended to those of each message */
   constructor(
     settings: ListSettings,
     table: PublishTable,
-    brokerMaxBytes: number,
-    readonly addedProperties: Buffer
+    readonly rules: ListRules
   ) {
     this.#settings = settings
     this.#table = table
-    this.#brokerMaxBytes = brokerMaxBytes
   }
 
   /** Whether a later send to this queue must not leave before these. */
   precede(mq: MessageQueue): boolean {
-    return this.#lastOfQueue.has(mq.key)
+    return this.#orderedQueues.has(mq.key)
   }
 
   /** Whether {@link add} would put a send with a fixed queue into this list. */
   wouldAddTo(list: AutoList, content: SendContent, series: number, payloadBytes: number): boolean {
-    const isLast = this.#lastOfQueue.get(list.mq.key) === list
+    const isLast = this.#lastInOrder.get(this.#orderOf(list.mq, content)) === list
     return isLast && isAlike(list, content, series) && this.#hasRoom(list, content, payloadBytes)
   }
 
@@ -96,11 +95,18 @@ export class AutoLists {
 
   #orderedFor(mq: MessageQueue, content: SendContent, series: number, payloadBytes: number): AutoList {
     this.hasKeys ||= turnKeysOf(content) !== undefined
-    const last = this.#lastOfQueue.get(mq.key)
-    if (last !== undefined && this.wouldAddTo(last, content, series, payloadBytes)) return last
+    const order = this.#orderOf(mq, content)
+    const last = this.#lastInOrder.get(order)
+    if (last !== undefined && isAlike(last, content, series) && this.#hasRoom(last, content, payloadBytes)) return last
     const list = this.#begin(mq, content, series)
-    this.#lastOfQueue.set(mq.key, list)
+    this.#lastInOrder.set(order, list)
+    this.#orderedQueues.add(mq.key)
     return list
+  }
+
+  /** Names the sends that keep their order among each other. */
+  #orderOf(mq: MessageQueue, { orderingKey }: SendContent): string {
+    return this.rules.separatesKeys && orderingKey !== undefined ? `${mq.key} ${orderingKey}` : mq.key
   }
 
   #unorderedFor(mq: MessageQueue, content: SendContent, series: number, payloadBytes: number): AutoList {
@@ -122,14 +128,14 @@ export class AutoLists {
   }
 
   #listedBytes(payloadBytes: number): number {
-    return FIXED_BYTES + payloadBytes + this.addedProperties.length
+    return FIXED_BYTES + payloadBytes + this.rules.addedProperties.length
   }
 
   #hasRoom(list: AutoList, content: SendContent, payloadBytes: number): boolean {
     const { maxMessages, maxBytes, maxKeyedBytes } = this.#settings
     const { keys } = content.labels!
     if (list.isLabelled && keys !== undefined && list.keys.length + keys.length >= MAX_KEYS_UNITS) return false
-    const limit = Math.min(turnKeysOf(content) === undefined ? maxBytes : maxKeyedBytes, this.#brokerMaxBytes)
+    const limit = Math.min(turnKeysOf(content) === undefined ? maxBytes : maxKeyedBytes, this.rules.maxBytes)
     return list.entries.length < maxMessages && list.bytes + this.#listedBytes(payloadBytes) <= limit
   }
 

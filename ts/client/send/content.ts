@@ -13,7 +13,6 @@ import { MessageConst, REPLY_MESSAGE_FLAG, decodeProperties } from '../../messag
 import { SentProperties } from '../../message/sent-properties.js'
 import { COMPRESSION_FLAGS, COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import type { Entry } from '../../remoting/send-entries.js'
-import type { Features } from '../broker-features.js'
 import { ANY_KEY } from './flight.js'
 import type { SendContent, SendPlan, SendSettings } from './types.js'
 
@@ -160,22 +159,6 @@ export function withCompressed(content: SendContent, compressed: Buffer): SendCo
 /** The content of a message that was marked for compression, and is sent as it is. */
 export function withoutCompression(content: SendContent): SendContent {
   return { ...content, sysFlag: content.sysFlag & ~COMPRESSION_FLAGS, compress: false }
-}
-
-const PER_MESSAGE_PROPERTIES = [
-  MessageConst.UNIQ_KEY,
-  MessageConst.KEYS,
-  MessageConst.SHARDING_KEY,
-  MessageConst.PRIORITY
-]
-
-/**
- * A list as its broker needs it. A 4.x broker appends the header's properties to those of each message, where they
- * would replace
- * the message's own id and keys (`store/CommitLog.java#encode` of 4.9).
- */
-export function listFor(broker: Features | undefined, content: SendContent): SendContent {
-  return broker?.isBefore5 === true ? withoutProperties(content, PER_MESSAGE_PROPERTIES) : content
 }
 
 /** The content without the properties of these names. */

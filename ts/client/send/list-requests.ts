@@ -9,7 +9,6 @@ import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from
 import { SOON } from '../../timers.js'
 import type { AutoList, AutoLists } from './auto-lists.js'
 import type { Batch } from './batch.js'
-import { listFor } from './content.js'
 import { isListRefusal } from './list-support.js'
 import type { Outcome } from './outcome.js'
 import type { Outlet } from './outlet.js'
@@ -37,7 +36,7 @@ export class ListRequests implements RequestWaiter {
     this.#outlet = outlet
     this.#batch = batch
     this.#lists = lists.all
-    this.#addedProperties = lists.addedProperties
+    this.#addedProperties = lists.rules.addedProperties
     this.#isAutoBatch = sender.lists!.isAutoBatch
   }
 
@@ -155,7 +154,7 @@ export class ListRequests implements RequestWaiter {
     const { first, bornTimestampMs } = list
     const properties = this.#headerOf(list)
     const content = { ...first, flag: 0, bornTimestampMs, properties, body, bodyBytes: body.length, batch: true }
-    return listFor(this.#sender.instance.features.latest(this.#batch.address), content)
+    return this.#sender.listHeaders.fit(this.#batch.address, content)
   }
 
   /**

@@ -20,14 +20,32 @@ const OVERLOAD_MEMORY_MS = 10_000
 const MAX_PROPERTIES_BYTES = 30_000
 const NO_PROPERTIES = Buffer.alloc(0)
 
+/** What a broker demands of automatic lists. */
+export interface ListRules {
+  readonly maxBytes: number
+  /**
+   * The encoded properties that Apache's broker adds to a single message, but since 5.3.4 not to those of a list
+   * (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, consumers write no trace.
+   */
+  readonly addedProperties: Buffer
+  /**
+   * Whether a list may have only one ordering key. A proxy needs a key in the header, and the broker behind it may give
+   * that to all messages.
+   */
+  readonly separatesKeys: boolean
+}
+
 /** Whether a request has failed because its list was too large, or because the server takes no lists. */
 export function isListRefusal(error: unknown): boolean {
   if (error instanceof BrokerError) return error.refusalCause === 'tooLarge' || takesNoLists(error)
   return error instanceof RocketMQError && isListRefusal(error.cause)
 }
 
+/** Apache's proxy of 5.2.0 looks for the wrong field in a list, and takes its client for too old. */
 function takesNoLists({ responseCode, requestCode }: BrokerError): boolean {
-  return responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && requestCode === RequestCode.SEND_BATCH_MESSAGE
+  const { REQUEST_CODE_NOT_SUPPORTED, VERSION_NOT_SUPPORTED } = ResponseCode
+  const isUnsupported = responseCode === REQUEST_CODE_NOT_SUPPORTED || responseCode === VERSION_NOT_SUPPORTED
+  return isUnsupported && requestCode === RequestCode.SEND_BATCH_MESSAGE
 }
 
 /** What a producer has learnt about how one broker takes lists. */
@@ -68,15 +86,15 @@ export class ListSupport {
     return this.#sender.lists!.isAutoBatch || (this.#isKnownAsApache(address) && !this.#isOverloaded)
   }
 
-  /**
-   * The encoded properties that Apache's 5.x broker adds to a single message, but not to those of a list
-   * (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, Java's consumers write
-   * no trace of a message.
-   */
-  addedProperties(address: string): Buffer {
+  /** What the lists of a new batch have to obey. */
+  rulesAt(address: string): ListRules {
     const features = this.#sender.instance.features.latest(address)
-    if (features?.isBefore5 === true || features?.isOwn === true) return NO_PROPERTIES
-    return this.#stored?.properties ?? NO_PROPERTIES
+    const addsThemItself = features?.copiesListHeader === true || features?.isOwn === true
+    return {
+      maxBytes: this.maxBytes,
+      addedProperties: addsThemItself ? NO_PROPERTIES : (this.#stored?.properties ?? NO_PROPERTIES),
+      separatesKeys: features?.copiesListHeader === undefined
+    }
   }
 
   /** The gate at which a send has to wait before it leaves, if there is one. */

@@ -12,19 +12,21 @@ const BACKGROUND_TIMEOUT_MS = 3_000
  * do. Undefined if nothing is missing. Concurrent lookups of one thing share their request.
  *
  * @param mq undefined while it has no queue
- * @param asksForFeatures whether the send has to know what the broker can do, whatever its content is
+ * @param judgesRetry whether it has to know if the broker keeps the order and recognizes a retry
  */
 export function findMissing(
-  { table, instance, settings }: Sender,
+  sender: Sender,
   content: SendContent,
   mq: MessageQueue | undefined,
-  asksForFeatures: boolean,
+  judgesRetry: boolean,
   timeoutMs: () => number
 ): (() => Promise<unknown>) | undefined {
+  const { table, instance, settings, listHeaders } = sender
   if (mq === undefined) return table.get(content.topic) === undefined ? () => table.find(content.topic) : undefined
   const address = instance.routes.masterAddress(table.brokerNameOf(mq))
   if (address === undefined) return () => table.useMaster(mq)
-  const needsFeatures = asksForFeatures || content.batch || content.timer
+  const isJavaBatch = content.batch || sender.isAutoBatched(content)
+  const needsFeatures = judgesRetry || isJavaBatch || content.timer
   if (!needsFeatures && content.liteTopic === undefined) return undefined
   const { features } = instance
   const known = features.of(address)
@@ -32,6 +34,9 @@ export function findMissing(
   const needsKind = known?.isOwn === undefined && content.liteTopic !== undefined
   if (needsVersion || (needsKind && isLiteHalf(content))) {
     return () => features.learnMore(address, settings.producerGroup, timeoutMs()).catch(throwAsOutage)
+  }
+  if (isJavaBatch && listHeaders.lacksQueueType(address, content.topic)) {
+    return () => listHeaders.findQueueType(address, content.topic, timeoutMs()).catch(throwAsOutage)
   }
   // The send reports what is wrong with the connection, and the next one asks again.
   if (needsKind) features.learnMore(address, settings.producerGroup, BACKGROUND_TIMEOUT_MS).catch(() => undefined)

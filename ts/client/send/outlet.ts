@@ -179,13 +179,7 @@ export class Outlet {
       this.submitAll()
     }
     const sender = this.#sender
-    const { listSupport } = this
-    const lists = new AutoLists(
-      sender.lists!,
-      sender.table,
-      listSupport.maxBytes,
-      listSupport.addedProperties(terms.address)
-    )
+    const lists = new AutoLists(sender.lists!, sender.table, this.listSupport.rulesAt(terms.address))
     afterMicrotasks(this.#submitOrHoldLists)
     return (this.#openLists = new Batch(sender, this, terms, this.#listSlabs, bytes, lists))
   }

@@ -226,9 +226,8 @@ export class Send implements LineSend, AbortListener {
     if (this.#stage === 'anyBroker' || this.#isStopped || this.#isStalled()) return true
     if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
-    const isJavaBatch = this.mode !== 'oneway' && this.#sender.isAutoBatched(this.#content)
-    const needsFeatures = this.isOvertaken || this.isBulk || isJavaBatch
-    const missing = findMissing(this.#sender, this.#content, this.#place.mq, needsFeatures, () => this.#lookupMs)
+    const judgesRetry = this.isOvertaken || this.isBulk
+    const missing = findMissing(this.#sender, this.#content, this.#place.mq, judgesRetry, () => this.#lookupMs)
     if (missing === undefined) {
       this.#lookup = undefined
       if (this.#isLateForCompression) this.#content = withoutCompression(this.#content)

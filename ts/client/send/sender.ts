@@ -9,6 +9,7 @@ import type { BackPressure, Charge } from './back-pressure.js'
 import { keyOf, toKeep, turnKeysOf } from './content.js'
 import { DroppedOneways } from './dropped-oneways.js'
 import { Lines } from './lines.js'
+import { ListHeaders } from './list-headers.js'
 import { Outlet } from './outlet.js'
 import { Destination } from './destination.js'
 import type { PublishTable } from './publish-table.js'
@@ -29,6 +30,7 @@ const MAX_SMALL_BODY_BYTES = 64 * 1024
 export class Sender {
   readonly retryTimer = new RetryTimer()
   readonly lines = new Lines(this.retryTimer)
+  readonly listHeaders = new ListHeaders(this)
   readonly compressor: Compressor
   /** The brokers that have got one-way sends. */
   readonly onewayAddresses = new Set<string>()
@@ -201,8 +203,11 @@ export class Sender {
     const { features } = this.instance
     if (this.needsTurn(content, address)) return false
     if (liteTopic !== undefined) return features.of(address)?.isOwn === true
-    if (timer || batch) return features.of(address)?.isBefore5 === false
-    return !this.isAutoBatched(content) || features.of(address) !== undefined
+    if (timer) return features.of(address)?.isBefore5 === false
+    if (!batch && !this.isAutoBatched(content)) return true
+    const broker = features.of(address)
+    if (broker === undefined) return false
+    return batch ? broker.copiesListHeader !== true : !this.listHeaders.lacksQueueType(address, content.topic)
   }
 
   #observed(content: SendContent, plan: SendPlan, { mq }: Destination, address: string): SendContent {

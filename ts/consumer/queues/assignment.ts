@@ -190,6 +190,8 @@ export class Assignment {
     if (reader === undefined) return
     const { offsets } = this.#context
     const expectedOffsets = offsets.expectedInStore(mq)
+    // A lock also ends with its connection, and the queue may then leave the route before it is locked again.
+    if (reader.processQueue.lock !== undefined) this.#keepIfUnstored(reader)
     reader.drop()
     this.#readers.delete(mq.key)
     offsets.remove(mq)
@@ -255,14 +257,17 @@ export class Assignment {
     if (isOurs) {
       offsets.release?.([messageQueue.key])
       await offsets.persist(messageQueue)
-      this.#keepIfUnstored(reader, offsets.readFromMemory(messageQueue), offsets.expectedInStore(messageQueue))
     }
+    this.#keepIfUnstored(reader)
     if (!this.#readers.has(messageQueue.key)) await this.#release(messageQueue)
   }
 
-  #keepIfUnstored({ messageQueue, continuity }: QueueReader, offset: number, expectedOffsets: readonly number[]): void {
+  #keepIfUnstored({ messageQueue, continuity }: QueueReader): void {
+    const { offsets, explicitCommit } = this.#context
+    const offset = offsets.readFromMemory(messageQueue)
+    const expectedOffsets = offsets.expectedInStore(messageQueue)
     const isStored = expectedOffsets.every(stored => stored >= offset)
-    if (isStored || this.#context.explicitCommit || continuity.topicWasMissing) return
+    if (isStored || explicitCommit || continuity.topicWasMissing) return
     continuity.requireCheck()
     this.#unstored.set(messageQueue.key, {
       offset,
@@ -314,9 +319,8 @@ export class Assignment {
     }
     if (interrupted !== undefined) abandon(interrupted.reader)
     if (this.#closed || this.#pending.has(mq.key) || this.#readers.has(mq.key) || this.#leaving.has(mq.key)) return
-    if (interrupted === undefined) return this.#release(mq)
-    this.#keepIfUnstored(interrupted.reader, interrupted.reader.consumedOffset, interrupted.expectedOffsets)
-    this.#startLeaving(interrupted.reader)
+    if (interrupted === undefined) await this.#release(mq)
+    else this.#startLeaving(interrupted.reader)
   }
 
   #acquired({ mq, resetTo }: PendingQueue, stored: number, interrupted: Interrupted | undefined): void {
