@@ -24,6 +24,8 @@ export type RefusalCause =
   | 'delayTooLong'
   /** A message or a list exceeds the broker's `maxMessageSize`. */
   | 'tooLarge'
+  /** Apache's proxy has found that a message does not fit the `message.type` of its topic. */
+  | 'wrongMessageType'
   /** Apache's broker gets more sends than it can store. */
   | 'overloaded'
   /** The group has `consumeEnable=false`. */
@@ -49,6 +51,7 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
   ['noTopicRetention', /unsupported key: retention\.ms/],
   // For a list, Apache's broker passes on an exception of its encoder.
   ['tooLarge', /msg body length limit|message (?:body )?size exceeded|minWritableBytes\(\d+\) exceeds maxCapacity/],
+  ['wrongMessageType', /^TopicMessageType validate failed/],
   ['tornPage', /IndexOutOfBoundsException/],
   ['noOffset', /consumer group <.*> not exist/i],
   ['noQueue', /request queueId\[\d+\] is illegal/],

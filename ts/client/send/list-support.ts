@@ -41,11 +41,11 @@ export function isListRefusal(error: unknown): boolean {
   return error instanceof RocketMQError && isListRefusal(error.cause)
 }
 
-/** Apache's proxy of 5.2.0 looks for the wrong field in a list, and takes its client for too old. */
-function takesNoLists({ responseCode, requestCode }: BrokerError): boolean {
-  const { REQUEST_CODE_NOT_SUPPORTED, VERSION_NOT_SUPPORTED } = ResponseCode
-  const isUnsupported = responseCode === REQUEST_CODE_NOT_SUPPORTED || responseCode === VERSION_NOT_SUPPORTED
-  return isUnsupported && requestCode === RequestCode.SEND_BATCH_MESSAGE
+/** Apache's proxy of 5.2.0 misreads the header of a list, so it finds the wrong type or takes its client for too old. */
+function takesNoLists({ responseCode, requestCode, refusalCause }: BrokerError): boolean {
+  if (requestCode !== RequestCode.SEND_BATCH_MESSAGE) return false
+  if (responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return true
+  return responseCode === ResponseCode.VERSION_NOT_SUPPORTED || refusalCause === 'wrongMessageType'
 }
 
 /** What a producer has learnt about how one broker takes lists. */
