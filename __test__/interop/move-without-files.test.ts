@@ -1,21 +1,19 @@
-/** The steps of "Move without the files" in docs/operate/migration.md, from stores that our broker cannot open. */
+/** The steps of "Run two clusters" in docs/operate/migration.md, from stores that our broker cannot open. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { promisify } from 'node:util'
 import { Admin, PushConsumer, type PushConsumerInit, TransactionProducer, startServer } from '../../ts/index.js'
 import { LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '../support/background-errors.js'
 import { Cli } from '../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../support/clients/clients.js'
 import { freePort } from '../support/ports.js'
-import { repositoryRoot } from '../support/repository.js'
 import type { BrokerProperties } from '../support/servers/server-process.js'
 import { until } from '../support/until.js'
 import { PATIENT, QUICK_BROKER } from './deployments/messaging.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { listenersOf } from './helpers/listeners.js'
+import { countWaiting } from './helpers/migration-page.js'
 
 allowInFile(OUTAGE)
 
@@ -54,18 +52,9 @@ function assertOnlyOnLoopback(broker: ApacheBroker, { dLegerPeers }: BrokerPrope
   assert.ok(isListening, `nothing listens on ${expected}`)
 }
 
-/** What the manual's program prints for a group. */
-async function count(nameServer: string, group: string): Promise<string> {
-  const page = readFileSync(join(repositoryRoot(), 'docs/operate/migration.md'), 'utf8')
-  const [, documented = ''] = /### When the old cluster is empty.*?```ts\n(.*?)```/s.exec(page) ?? []
-  const program = documented.replace('127.0.0.1:9876', nameServer).replace("'billing'", `'${group}'`)
-  const words = ['--input-type=module', '--eval', program]
-  return (await promisify(execFile)(process.execPath, words, { cwd: repositoryRoot() })).stdout.trim()
-}
-
 async function untilCounted(nameServer: string, group: string, expected: string): Promise<void> {
   const matches = async (): Promise<boolean> => {
-    assert.equal(await count(nameServer, group), expected)
+    assert.equal(await countWaiting(nameServer, 'broker-apache', group), expected)
     return true
   }
   await until(`the program prints ${expected}`, matches, { everyMs: 1_000 })
