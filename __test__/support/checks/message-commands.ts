@@ -139,6 +139,13 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       assert.deepEqual((await stored(to, 603)).map(content), originals.map(content))
     })
 
+    it('export to a file reports why it has failed, and leaves no file', async () => {
+      using directory = new TemporaryDirectory()
+      await using command = start('messages export -t NeverCreated -o', join(directory.path, 'none.jsonl'))
+      await command.failsWith(/was not written: .*NeverCreated/)
+      assert.deepEqual(readdirSync(directory.path), [])
+    })
+
     it('import sends nothing of an invalid file, and says where to resume a stream', async () => {
       using directory = new TemporaryDirectory()
       const file = join(directory.path, 'bad.jsonl')

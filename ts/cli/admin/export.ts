@@ -1,6 +1,8 @@
 import { createWriteStream } from 'node:fs'
 import { open, rm, stat } from 'node:fs/promises'
+import { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { callbackify } from 'node:util'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
@@ -65,8 +67,9 @@ async function writeFile(terminal: Terminal, path: string, chunks: AsyncIterable
   try {
     const file = await open(temporary, 'w', existing?.mode)
     try {
-      await pipeline(chunks, createWriteStream(temporary, { fd: file.fd, autoClose: false }), { signal })
-      // The stream's option `flush` is ignored before Node.js 20.10.
+      // A file stream would close the descriptor when the export fails, and the second close would hide the cause.
+      const write = callbackify((chunk: Buffer, _encoding: BufferEncoding) => file.writeFile(chunk))
+      await pipeline(chunks, new Writable({ write }), { signal })
       await file.sync()
     } finally {
       await file.close()
