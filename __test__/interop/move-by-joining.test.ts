@@ -34,6 +34,7 @@ const SETTINGS = {
     .join(' '),
   transactionTimeOut: WAIT_MS,
   transactionCheckInterval: 1_000,
+  transactionCheckMax: 200,
   // Apache's broker notes commits in batches, every 3 seconds by default. A check in between would commit again.
   transactionOpBatchInterval: 20
 }
@@ -94,34 +95,28 @@ class Shop extends LineProcess {
   /** Sends every kind of message in turn until the result is called. */
   sendOrders(): () => Promise<void> {
     const kinds = Object.entries(KINDS)
-    return this.#repeat(async () => {
-      const [kind, fields] = kinds[this.orders.size % kinds.length]!
-      const body = `${kind} ${this.orders.size}`
-      this.orders.set(body, await this.ask('send', { topic: 'Orders', body, ...fields }))
-    })
-  }
-
-  /** Sends with ordering keys until the result is called. */
-  sendEntries(): () => Promise<void> {
-    return this.#repeat(async () => {
-      const key = `account-${this.entries.length % 5}`
-      const body = `${key} ${this.entries.length}`
-      await this.ask('send', { topic: 'Ledger', body, key })
-      this.entries.push(body)
-    })
-  }
-
-  #repeat(send: () => Promise<void>): () => Promise<void> {
     const stop = new AbortController()
     const sending = (async () => {
       while (!stop.signal.aborted) {
-        await send()
+        const [kind, fields] = kinds[this.orders.size % kinds.length]!
+        const body = `${kind} ${this.orders.size}`
+        this.orders.set(body, await this.ask('send', { topic: 'Orders', body, ...fields }))
         await pause(25)
       }
     })().catch((error: unknown) => void this.failedSends.push(error))
     return () => {
       stop.abort()
       return sending
+    }
+  }
+
+  /** Sends messages with ordering keys, all of which have to go to this broker. */
+  async sendEntries(count: number, broker: string): Promise<void> {
+    for (let sent = 0; sent < count; sent++) {
+      const key = `account-${sent % 4}`
+      const body = `${key} ${this.entries.length}`
+      assert.equal(await this.ask('send', { topic: 'Ledger', body, key }), broker)
+      this.entries.push(body)
     }
   }
 
@@ -243,7 +238,8 @@ describe('a move by joining the old cluster', () => {
       await shop.consume(group)
       await shop.untilReading(group, OLD)
     }
-    const [stopOrders, stopEntries] = [shop.sendOrders(), shop.sendEntries()]
+    const stopOrders = shop.sendOrders()
+    await shop.sendEntries(8, OLD)
     await until('reports has offsets', async () => {
       const { queues } = await admin.groups.lag('reports', { topic: 'Orders' })
       return queues.length === QUEUES && queues.every(({ consumerOffset }) => consumerOffset.gt(0))
@@ -260,13 +256,14 @@ describe('a move by joining the old cluster', () => {
     for (const group of ['billing', 'screens', 'books'] as const) await shop.untilReading(group, OLD, NEW)
     await shop.untilSendingTo(OLD)
     assert.ok(![...shop.orders.values()].includes(NEW), 'the new broker took a send before step 5')
+    await shop.sendEntries(8, OLD)
 
     // Step 5, the way back, and step 5 again.
-    await stopEntries()
     await page.switchToNew()
     await shop.untilSendingTo(NEW)
     await page.goBack()
     await shop.untilSendingTo(OLD)
+    await shop.sendEntries(100, OLD)
     await page.switchToNew()
     const whenReadOnly = shop.deliveries.length
     assert.match(await countWaiting(nameServer.address, OLD, 'billing'), /delayed [1-9]\d*, timers [1-9]/)
@@ -274,9 +271,7 @@ describe('a move by joining the old cluster', () => {
     await until('the ledger has no lag', async () =>
       (await admin.groups.lag('books', { topic: 'Ledger' })).lag.isZero()
     )
-    const [entriesOnOld, stopLaterEntries] = [shop.entries.length, shop.sendEntries()]
-    await until('each key has messages on the new broker', () => shop.entries.length >= entriesOnOld + 20)
-    await stopLaterEntries()
+    await shop.sendEntries(20, NEW)
     assert.match(await page.pinToNew(), /success/)
     for (const key of ['a', 'b', 'c', 'd'])
       assert.equal(await shop.ask('send', { topic: 'Payments', body: key, key }), NEW)

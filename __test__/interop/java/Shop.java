@@ -6,7 +6,6 @@ import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -148,7 +147,7 @@ public final class Shop implements TransactionListener {
         if (request.getBooleanValue("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
                 // It is slower than the producer, so that there is a backlog for new messages to overtake.
-                LockSupport.parkNanos(100_000_000);
+                UtilAll.sleep(250);
                 report(group, messages.get(0), false);
                 return ConsumeOrderlyStatus.SUCCESS;
             });
