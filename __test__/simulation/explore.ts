@@ -54,6 +54,7 @@ export function report(name: string, { scenario, trace, error }: Outcome): strin
     `producers: ${JSON.stringify(scenario.producers ?? {})}`,
     `groups: ${JSON.stringify(scenario.groups)}`,
     `replica groups: ${scenario.replicaGroups ?? 1}`,
+    `like Apache's: ${JSON.stringify(scenario.apache?.masters ?? [])}`,
     'steps:',
     ...scenario.steps.map(step => `  ${JSON.stringify(step)},`),
     `trace: ${path}.log`,

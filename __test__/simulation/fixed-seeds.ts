@@ -13,8 +13,8 @@ export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly nu
   replicated: { first: [1322], others: [101, 247, 290, 677] },
   // These also cover two and three groups, and each change of a topic while a group is away.
   groups: { first: [90], others: [432] },
-  // The first is short. Together they make the topic grow and shrink.
-  masters: { first: [16], others: [2, 140, 351] }
+  // The first is short, and has masters of both kinds. Together they make the topic grow and shrink.
+  masters: { first: [432], others: [18, 34, 370] }
 }
 
 export function describeSeeds(mode: Mode, seeds: readonly number[], concurrency: number): void {
@@ -23,6 +23,8 @@ export function describeSeeds(mode: Mode, seeds: readonly number[], concurrency:
       it(`finds no violation with ${mode} seed ${seed}`, async () => {
         const outcome = await explore({ mode, seed }, SHRINK_MS)
         if (outcome.error) assert.fail(report(`${mode} seed ${seed}`, outcome))
+        // Otherwise the clients have not taken those masters for Apache's, and the run says nothing about them.
+        if (outcome.scenario.apache) assert.ok(outcome.trace.counts.has('automatic list'), 'no sends shared a list')
       })
     }
   })

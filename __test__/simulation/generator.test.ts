@@ -23,6 +23,13 @@ it('puts a favored step into nearly every scenario', () => {
   assert.ok(scenarios.filter(({ steps }) => steps.some(([name]) => name === 'brokenLink')).length >= 18)
 })
 
+const hasApache = (seed: number) => fc.sample(new Scenarios('masters'), { seed, numRuns: 1 })[0]!.apache !== undefined
+
+it("has a master like Apache's in the first masters seed, and none in another", () => {
+  assert.ok(SEEDS.masters.first.some(hasApache))
+  assert.ok(!SEEDS.masters.others.every(hasApache))
+})
+
 for (const mode of MODES) {
   const seeds = [...SEEDS[mode].first, ...SEEDS[mode].others]
   const scenarios = () => seeds.flatMap(seed => fc.sample(new Scenarios(mode), { seed, numRuns: 1 }))

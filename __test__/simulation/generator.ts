@@ -5,6 +5,7 @@ import { type GroupSpec, PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import type { Scenario } from './scenario.js'
 import { FAILOVER_STEPS } from './steps/failovers.js'
 import { STEPS, anyStep } from './steps/index.js'
+import { type ApacheSpec, MASTER_NAMES } from './system/plain-masters.js'
 import { SETTINGS } from './system/settings.js'
 import type { Mode } from './world.js'
 
@@ -29,6 +30,11 @@ const PRODUCERS: fc.Arbitrary<ProducerSpec> = fc.record({
   signals: fc.boolean(),
   tracing: fc.constantFrom(false, false, true)
 })
+
+const APACHE: fc.Arbitrary<ApacheSpec | undefined> = fc.oneof(
+  fc.constant(undefined),
+  fc.record({ masters: fc.subarray(MASTER_NAMES, { minLength: 1 }), seed: fc.nat() })
+)
 
 /** A step takes longer with replicas, and several seconds with plain masters. */
 const LENGTHS = {
@@ -86,12 +92,14 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
     // Without a fault, three replicas show little that one broker does not.
     if (!kinds.some(name => name in FAILOVER_STEPS && name !== 'bringBack')) kinds.push('outage')
     kinds.push('send', ...favor)
-    const chosen = steps.filter(([name]) => kinds.includes(name) && !without.includes(name))
+    const apache = this.mode === 'masters' ? APACHE.generate(random, undefined).value : undefined
+    const excluded = apache === undefined ? [...without, 'busyMaster'] : without
+    const chosen = steps.filter(([name]) => kinds.includes(name) && !excluded.includes(name))
     const taken = chosen.slice(0, length)
     if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0] = { ...setup.groups[0]!, kind: 'orderly' }
     // Its steps bring their own clients.
     if (this.mode === 'masters') {
-      return new fc.Value({ mode: this.mode, settings: setup.settings, groups: [], steps: taken }, undefined)
+      return new fc.Value({ mode: this.mode, settings: setup.settings, groups: [], apache, steps: taken }, undefined)
     }
     return new fc.Value({ mode: this.mode, ...setup, steps: taken }, undefined)
   }

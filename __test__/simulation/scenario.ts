@@ -22,6 +22,7 @@ import { drain, passTime, settle } from './steps/recovery.js'
 import { send } from './steps/sends.js'
 import { startAllNodes } from './steps/several-groups.js'
 import { createTopic, ensureTopic } from './steps/topics.js'
+import type { ApacheSpec } from './system/plain-masters.js'
 import type { Settings } from './system/settings.js'
 import type { Trace } from './trace.js'
 import { type Mode, World } from './world.js'
@@ -34,6 +35,8 @@ export interface Scenario {
   readonly steps: readonly Step[]
   /** How many each node runs in the mode `groups`. */
   readonly replicaGroups?: number
+  /** Only in the mode `masters`. */
+  readonly apache?: ApacheSpec | undefined
   /** Whether lite topics are used between the steps. */
   readonly lite?: boolean
   /** Whether schedules fire, and are changed between the steps. */
@@ -55,6 +58,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
   const commands = scenario.steps.map((step, at) => new StepCommand(step, scenario.steps[at + 1]))
   const outcome = { scenario, trace: world.trace }
   try {
+    if (scenario.apache) world.masters.imitateApache(scenario.apache, world.trace)
     await world.open()
     if (world.mode === 'replicated') await makeWhole(world)
     if (world.mode === 'groups') await startAllNodes(world)

@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises'
 import { type MessageQueue, type RocketMQError, WriteError } from '../../../ts/index.js'
 import type { SentMessage } from '../model/message.js'
 import { type Outcome, SENDS, track } from '../steps/sends.js'
@@ -6,12 +6,18 @@ import type { World } from '../world.js'
 import { decide, toInit } from './producers.js'
 import { SERVICE_TOPIC } from './service.js'
 
-export const KEYED_WAYS = ['plain', 'callback', 'sendBatch', 'stream'] as const
-export const WAYS = [...KEYED_WAYS, 'transaction'] as const
+const COMMON_WAYS = ['plain', 'callback', 'sendBatch', 'stream'] as const
+export const KEYED_WAYS = [...COMMON_WAYS, 'oneway'] as const
+export const UNKEYED_WAYS = [...COMMON_WAYS, 'transaction'] as const
+type Way = (typeof KEYED_WAYS | typeof UNKEYED_WAYS)[number]
 
 const PAUSE_MS = 200
 /** Just below the default timeout, for which a send waits at a master that hangs. */
 const HELD_UP_MS = 2500
+/** Two messages at once, so that one could overtake the other. */
+const MESSAGES_PER_TICK = 2
+const BURST_MESSAGES = 8
+const ROUNDS_PER_BURST = 3
 
 /** Priorities would split a list into requests, of which only some might fail. */
 const withoutPriority = (message: SentMessage) => ({ ...toInit(message), priority: undefined })
@@ -28,7 +34,7 @@ export class SendLoop {
 
   constructor(
     private readonly world: World,
-    private readonly way: (typeof WAYS)[number],
+    private readonly way: Way,
     readonly key?: { readonly name: string; readonly queue: MessageQueue }
   ) {
     this.#ended = this.#run().catch((error: unknown) => world.wait.fail(error))
@@ -48,7 +54,8 @@ export class SendLoop {
     const rounds = []
     while (!this.#isStopped) {
       const began = performance.now()
-      const round = this.#sendRound()
+      const isBurst: boolean = this.way !== 'transaction' && rounds.length % ROUNDS_PER_BURST === 1
+      const round = this.#sendRound(isBurst ? BURST_MESSAGES : MESSAGES_PER_TICK)
       rounds.push(round)
       const problem = await Promise.race([round, sleep(HELD_UP_MS, 'held up', { ref: false })])
       this.streak = problem === undefined ? this.streak + 1 : 0
@@ -66,22 +73,57 @@ export class SendLoop {
     if (!isExcused) this.setbacks.push(problem)
   }
 
-  /** Two messages at once, so that one could overtake the other. Resolves with the first failure. */
-  async #sendRound(): Promise<string | undefined> {
-    const { world } = this
-    const messages = Array.from({ length: 2 }, () => world.model.createMessage({ topic: SERVICE_TOPIC }))
+  /** Resolves with the first failure. */
+  async #sendRound(count: number): Promise<string | undefined> {
+    const { world, way } = this
+    const began = performance.now()
+    const messages = Array.from({ length: count }, () => world.model.createMessage({ topic: SERVICE_TOPIC }))
     if (this.key !== undefined) for (const message of messages) message.key = this.key.name
     this.messages.push(...messages)
-    const tracked = this.#send(messages).map((sent, at) => {
-      sent.catch((error: RocketMQError) => (messages[at]!.isReportedUnstored = saysUnstored(error, messages[at]!)))
-      return track(world, messages[at]!, sent)
-    })
+    // A one-way round ends with an ordinary send, which must not overtake the others and shows when they have arrived.
+    const oneway = way === 'oneway' ? messages.slice(0, -1) : []
+    // Two lists or streams promise no order between them, so those get a whole burst at once.
+    const perTick = way === 'sendBatch' || way === 'stream' ? count : MESSAGES_PER_TICK
+    const tracked = []
+    for (let at = 0; at < count; at += perTick) {
+      // The later sends of a burst find a request in flight.
+      if (at > 0) await nextTick()
+      const part = messages.slice(at, at + perTick)
+      tracked.push(...this.#send(part, oneway).map((sent, index) => this.#track(part[index]!, sent)))
+    }
     await Promise.all(tracked)
-    return messages.find(({ failure }) => failure !== undefined)?.failure
+    this.#noteExcuses(messages, oneway, began)
+    return messages.find(message => message.failure !== undefined && !oneway.includes(message))?.failure
   }
 
-  #send(messages: SentMessage[]): Promise<Outcome>[] {
+  #track(message: SentMessage, sent: Promise<Outcome>): Promise<void> {
+    sent.catch((error: RocketMQError) => (message.isReportedUnstored = saysUnstored(error, message)))
+    return track(this.world, message, sent)
+  }
+
+  /** The exceptions of "Order" in docs/reference/producer-reference.md, for a round that has ended. */
+  #noteExcuses(messages: readonly SentMessage[], oneway: readonly SentMessage[], began: number): void {
+    const { masters } = this.world
+    const mayHaveTimedOut = performance.now() - began > HELD_UP_MS
+    const unsure = masters.machines
+      .filter(({ link }) => mayHaveTimedOut || link.closedAt > began)
+      .map(({ name }) => name)
+    // Only the order of keys is checked.
+    const home = this.key?.queue.brokerName ?? ''
+    for (const message of messages) {
+      message.mayBeRepeatedOn = unsure.filter(name => masters.looksLikeApache(name))
+      const isInDoubt = message.failure !== undefined && !message.isReportedUnstored
+      message.mayBeLate = oneway.includes(message) ? unsure.includes(home) : isInDoubt && masters.looksLikeApache(home)
+    }
+  }
+
+  #send(messages: SentMessage[], oneway: readonly SentMessage[]): Promise<Outcome>[] {
     const { producer, transactional } = this.world.service
+    if (this.way === 'oneway') {
+      return messages.flatMap(each =>
+        SENDS[oneway.includes(each) ? 'oneway' : 'plain'](producer, [withoutPriority(each)])
+      )
+    }
     if (this.way !== 'transaction') return SENDS[this.way](producer, messages.map(withoutPriority))
     return messages.map((message, at) => {
       const commits = at === 0

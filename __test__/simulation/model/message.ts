@@ -50,6 +50,10 @@ export class SentMessage {
   failure?: string
   /** That error has no `mayBeStored`. */
   isReportedUnstored = false
+  /** The masters like Apache's whose response to it may have been lost, so that a retry stores it again. */
+  mayBeRepeatedOn: readonly string[] = []
+  /** Its producer may have stopped waiting for it while it was on its way, and the manual lets it be overtaken then. */
+  mayBeLate = false
   key?: string
   deduplicationId?: string
   /** A purge may have freed its id. */

@@ -72,8 +72,8 @@ function checkStoredOnce({ model }: World, topic: Topic): void {
   for (const { message, brokerName } of topic.entries) {
     const copy = `${message.id} ${brokerName}`
     const isExcused = (message.delay ?? message.transaction) !== undefined && message.id < model.masterChangedAt
-    if (seen.has(copy) && !isExcused && !isRetriedTooLate(message))
-      throw new Violation('once', `${message} is stored twice`)
+    const mayBeRepeated = isRetriedTooLate(message) || message.mayBeRepeatedOn.includes(brokerName)
+    if (seen.has(copy) && !isExcused && !mayBeRepeated) throw new Violation('once', `${message} is stored twice`)
     seen.add(copy)
   }
 }

@@ -7,10 +7,13 @@ import { Violation } from './violation.js'
 export function checkStoredInOrder(topic: Topic, messages: readonly SentMessage[]): void {
   for (const { entries } of topic.queues) {
     const lastOfKey = new Map<string | undefined, SentMessage>()
-    for (const { message } of entries.filter(entry => messages.includes(entry.message))) {
+    const seen = new Set<SentMessage>()
+    for (const { message, brokerName } of entries.filter(entry => messages.includes(entry.message))) {
+      if (seen.has(message) && message.mayBeRepeatedOn.includes(brokerName)) continue
+      seen.add(message)
       const last = lastOfKey.get(message.key)
-      if (last !== undefined && last.id > message.id) throw new Violation('order', `${last} overtook ${message}`)
-      lastOfKey.set(message.key, message)
+      if (last === undefined || last.id <= message.id) lastOfKey.set(message.key, message)
+      else if (!message.mayBeLate) throw new Violation('order', `${last} overtook ${message}`)
     }
   }
 }

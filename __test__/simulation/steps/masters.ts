@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { MAX_ABSENCE_MS } from '../../../ts/route/key-queues.js'
 import { queueOfOrderingKey } from '../../../ts/route/ordering-key.js'
-import { KEYED_WAYS, SendLoop, WAYS } from '../clients/send-loop.js'
+import { KEYED_WAYS, SendLoop, UNKEYED_WAYS } from '../clients/send-loop.js'
 import { SERVICE_TOPIC } from '../clients/service.js'
 import { dueMessagesAreStored } from '../oracle/convergence.js'
 import { checkStoredInOrder } from '../oracle/links.js'
@@ -55,7 +55,7 @@ async function startLoops(world: World): Promise<SendLoop[]> {
     }
   }
   return [
-    ...WAYS.map(way => new SendLoop(world, way)),
+    ...UNKEYED_WAYS.map(way => new SendLoop(world, way)),
     ...KEYED_WAYS.flatMap(way => cluster.brokers.map(broker => new SendLoop(world, way, keyOf(broker))))
   ]
 }
@@ -153,6 +153,12 @@ export const MASTERS_STEPS = {
       link.passSendResponses()
     }
   })),
+
+  /** It is not away, so no send may fail or be held up. */
+  busyMaster: faultStep(4, ({ masters }, index) => {
+    const front = pick(masters.apacheFronts, index)!
+    return { begin: () => void (front.isBusy = true), end: () => void (front.isBusy = false) }
+  }),
 
   readOnlyMaster: faultStep(2, ({ admin, cluster, wait }, index) => {
     const { address } = pick(cluster.machines, index)!.link

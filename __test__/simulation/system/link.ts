@@ -25,6 +25,10 @@ class Entrance extends TcpProxy {
 /** A TCP proxy in front of a server. It keeps its port while the server restarts, and can be cut or made to hang. */
 export class Link {
   readonly network = new NetworkLink()
+  /** Gets each new connection, and may wrap the link's own handlers of its bytes. */
+  onConnection: ((connection: Connection) => void) | undefined
+  /** When a client's connection last closed, which may have lost requests or responses. */
+  closedAt = 0
   /** The last one serves. The others keep their ports, so that no other run gets them. */
   readonly #entrances: Entrance[] = []
   readonly #clientOf = new WeakMap<Connection, () => string | undefined>()
@@ -140,6 +144,7 @@ export class Link {
     const isStalled = (): boolean => instanceName !== undefined && instanceName === this.#stalledClient
     const isBlocked = (from?: string, to?: string): boolean =>
       this.#hangs || isStalled() || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
+    connection.client.on('close', () => (this.closedAt = performance.now()))
     this.#clientOf.set(connection, client)
     this.#instanceNameOf.set(connection, () => instanceName)
     up.isHeld = () => isBlocked(client(), wiring?.server)
@@ -157,5 +162,6 @@ export class Link {
       }
       down.pass(bytes)
     }
+    this.onConnection?.(connection)
   }
 }

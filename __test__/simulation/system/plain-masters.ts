@@ -1,4 +1,6 @@
 import type { Timeline } from '../model/time.js'
+import type { Trace } from '../trace.js'
+import { ApacheFront } from './apache-front.js'
 import { Cluster } from './cluster.js'
 import type { Link } from './link.js'
 import { Machine } from './machine.js'
@@ -9,12 +11,21 @@ const FLOW_MS = 50
 /** A send with a retry passes between the processes about ten times, so such delays add up to its timeout. */
 const STANDSTILL_MS = 250
 
+export const MASTER_NAMES = ['broker-a', 'broker-b', 'broker-c']
+
+/** The masters that look like Apache's to the clients, and the seed of their delays and refusals. */
+export interface ApacheSpec {
+  readonly masters: readonly string[]
+  readonly seed: number
+}
+
 /** Three masters without replicas and two name servers, each in its own process. The clocks flow with real time. */
 export class PlainMasters extends Cluster {
-  override readonly brokers = ['broker-a', 'broker-b', 'broker-c']
+  override readonly brokers = MASTER_NAMES
   readonly machines: readonly Machine[]
   readonly master: Machine
   readonly idleTickMs = 0
+  readonly apacheFronts: ApacheFront[] = []
   readonly #nameServerProcesses = new Map<Link, ServerProcess>()
   #flow: NodeJS.Timeout | undefined
   #respondedAt = 0
@@ -39,6 +50,19 @@ export class PlainMasters extends Cluster {
       // A server that has ended fails the next step too.
       this.#tick(ms).catch(() => undefined)
     }, FLOW_MS)
+  }
+
+  /** It applies only to later connections. */
+  imitateApache({ masters, seed }: ApacheSpec, trace: Trace): void {
+    for (const { name, link } of this.machines.filter(machine => masters.includes(machine.name))) {
+      const front = new ApacheFront(name, seed, trace)
+      link.onConnection = connection => front.intercept(connection)
+      this.apacheFronts.push(front)
+    }
+  }
+
+  looksLikeApache(brokerName: string): boolean {
+    return this.apacheFronts.some(({ name }) => name === brokerName)
   }
 
   /** Whether load has stopped this process or a master's, which clients cannot tell from a hang. */

@@ -1,0 +1,101 @@
+import { createHash } from 'node:crypto'
+import { type Frame, decodeFrame, encodeFrame } from '../../../ts/index.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import type { Connection } from '../../support/tcp-proxy.js'
+import type { Trace } from '../trace.js'
+
+const SEND_CODES = new Set<number>([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE])
+/** By these a client recognizes our broker in the response to a heartbeat. */
+const FEATURE_FIELDS = ['sharedSends', 'checksOrder', 'wireCompression', 'maxRetryDelayMs']
+/** Apache's broker ignores these. With them, ours would check the order of sends and recognize their retries. */
+const SEND_FIELDS = ['series', 'producerId', 'retryAge', 'timeout']
+const RESPONSE_FLAG = 1
+const ONEWAY_FLAG = 2
+
+/** Longer than a few ticks of a client, so that the requests of a burst overtake each other. */
+const MAX_DELAY_MS = 10
+const BUSY_SHARE = 0.2
+/** About three of the service's messages. */
+const BUSY_MAX_LIST_BYTES = 700
+
+const BUSY = {
+  code: ResponseCode.SYSTEM_BUSY,
+  remark: '[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while'
+}
+const TOO_LARGE = { code: ResponseCode.SYSTEM_ERROR, remark: 'java.lang.RuntimeException: message body size exceeded' }
+
+/** Makes one of our masters look like Apache's broker, by changing the frames on its link. */
+export class ApacheFront {
+  /** While it is true, some sends are refused, and so are all but small lists. */
+  isBusy = false
+  #draws = 0
+
+  constructor(
+    readonly name: string,
+    private readonly seed: number,
+    private readonly trace: Trace
+  ) {}
+
+  intercept({ up, down }: Connection): void {
+    const [toBroker, toClient] = [up.onBytes, down.onBytes]
+    down.onBytes = byFrame((frame, bytes) => {
+      toClient('sharedSends' in frame.extFields ? encodeWithout(frame, FEATURE_FIELDS) : bytes)
+    })
+    up.onBytes = byFrame((frame, bytes) => {
+      // Apache's broker drops this greeting. Ours may agree in it to compression, which would hide the frames.
+      if ('dialedHost' in frame.extFields) return
+      if (!SEND_CODES.has(frame.code)) return toBroker(bytes)
+      // Apache's broker serves each send on any of its threads, so a later one may be stored first.
+      setTimeout(() => this.#serve(frame, toBroker, toClient), this.#random() * MAX_DELAY_MS)
+    })
+  }
+
+  #serve(send: Frame, toBroker: (bytes: Buffer) => void, toClient: (bytes: Buffer) => void): void {
+    const refusal = this.#refusalOf(send)
+    if (refusal === undefined) {
+      this.#countList(send)
+      return toBroker(encodeWithout(send, SEND_FIELDS))
+    }
+    this.trace.count(refusal === BUSY ? 'refused as busy' : 'refused as too large', `by ${this.name}`)
+    if ((send.flag & ONEWAY_FLAG) !== 0) return
+    toClient(encodeFrame({ ...send, ...refusal, flag: RESPONSE_FLAG, extFields: {}, body: Buffer.alloc(0) }))
+  }
+
+  #refusalOf({ code, body }: Frame): typeof BUSY | typeof TOO_LARGE | undefined {
+    if (!this.isBusy) return undefined
+    if (this.#random() < BUSY_SHARE) return BUSY
+    return code === RequestCode.SEND_BATCH_MESSAGE && body.length > BUSY_MAX_LIST_BYTES ? TOO_LARGE : undefined
+  }
+
+  #countList({ code, body }: Frame): void {
+    const list = Buffer.from(body)
+    // Each message of a list begins with its size.
+    if (code !== RequestCode.SEND_BATCH_MESSAGE || list.readInt32BE() === list.length) return
+    // A producer adds the region only to the lists that it has made of single sends.
+    const kind = list.includes('MSG_REGION') ? 'automatic list' : 'explicit list'
+    this.trace.count(kind, `of ${list.length} bytes to ${this.name}`)
+  }
+
+  /** From 0 to 1. */
+  #random(): number {
+    return createHash('sha256').update(`${this.seed} ${this.name} ${this.#draws++}`).digest().readUInt32BE() / 2 ** 32
+  }
+}
+
+/** Returns a handler of chunks that calls `onFrame` for each whole frame. */
+function byFrame(onFrame: (frame: Frame, bytes: Buffer) => void): (chunk: Buffer) => void {
+  let rest = Buffer.alloc(0)
+  return chunk => {
+    rest = Buffer.concat([rest, chunk])
+    while (rest.length >= 4 && rest.length >= 4 + rest.readInt32BE()) {
+      const bytes = rest.subarray(0, 4 + rest.readInt32BE())
+      rest = rest.subarray(bytes.length)
+      onFrame(decodeFrame(bytes), bytes)
+    }
+  }
+}
+
+function encodeWithout(frame: Frame, names: readonly string[]): Buffer {
+  const kept = Object.entries(frame.extFields).filter(([name]) => !names.includes(name))
+  return encodeFrame({ ...frame, extFields: Object.fromEntries(kept) })
+}
