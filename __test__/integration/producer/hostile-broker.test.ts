@@ -64,7 +64,7 @@ describe('a producer whose broker', () => {
   }
 
   it('answers in pieces, and answers what nobody asked, gets and gives the right results', async () => {
-    await using setting = await setUp()
+    await using setting = await setUp({ autoBatch: false })
     const { cluster, producer } = setting
     cluster.onSend = ({ request, socket }, count) => {
       socket.write(stored({ ...request, opaque: request.opaque + 1_000_000 }, { queueOffset: '666' }))

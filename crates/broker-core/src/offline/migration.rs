@@ -216,8 +216,9 @@ const LOOPBACK_REMEDY: &str = "set bindAddress=0.0.0.0, or pass --host";
 
 fn remedy_for(error: &ConfigError) -> &'static str {
     match error {
-        ConfigError::NotSupported { key, .. } if key == "enableDLegerCommitLog" => {
-            "start a cluster with --peers beside it, and move the producers first and the consumers when they have finished"
+        ConfigError::NotSupported { key, .. } if key == "enableDLegerCommitLog" || key == "storeType" => {
+            "start this broker without the line on an empty directory, let it join the cluster, and drain the old one \
+             (docs/operate/migration.md)"
         }
         ConfigError::NotSupported { key, .. } if key == "enableSlaveActingMaster" => {
             "remove the line; a cluster with --peers elects a new master instead"
