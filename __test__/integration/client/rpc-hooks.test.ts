@@ -50,6 +50,27 @@ describe('hooks of a client', () => {
     assert.equal(recorded.mock.calls.filter(call => call.arguments[1].code === RequestCode.SEND_MESSAGE_V2).length, 1)
   })
 
+  it('see the sends with a key that autoBatch cannot put into a list', async () => {
+    const recorder = new Recorder()
+    const options = {
+      namesrvAddr: server.nameServerAddress,
+      rpcHook: recorder,
+      autoBatch: true,
+      sendMsgTimeout: 20_000
+    }
+    await using producer = new Producer({ ...options, producerGroup: 'unlisted' })
+    await producer.start()
+    const message = { topic: 'Unlisted', orderingKey: 'k', body: 'b' }
+    await producer.send({ ...message, body: 'b'.repeat(8_000) })
+    await producer.send({ ...message, properties: { long: 'p'.repeat(20_000) } })
+    await producer.sendOneway(message)
+    const seen = recorder.asked(RequestCode.SEND_MESSAGE_V2)
+    assert.deepEqual(
+      seen.map(({ body }) => body!.length < 100),
+      [true, true, true]
+    )
+  })
+
   it('see routes, heartbeats, sends and pulls with their answers, and messages arrive all the same', async () => {
     const recorder = new Recorder()
     const options = { namesrvAddr: server.nameServerAddress, rpcHook: recorder }

@@ -189,6 +189,22 @@ describe("the sends of a key on Apache's broker", () => {
     await producer.shutdown()
   })
 
+  it('say what they have waited for when they time out', async t => {
+    const { remoting, producer, hold } = await warmProducer()
+    mockTimers(t)
+    hold()
+    const first = producer.send(keyed('1'))
+    await settle()
+    const failed = assert.rejects(producer.send(keyed('2'), 100), {
+      message: /earlier sends with its key/,
+      mayBeStored: false
+    })
+    t.mock.timers.tick(100)
+    stored(remoting.sends[0]!)
+    await Promise.all([first, failed])
+    await producer.shutdown()
+  })
+
   it('are compressed one at a time, until they have waited for a third of their time', async t => {
     const { remoting, producer, hold, requests } = await warmProducer()
     mockTimers(t)

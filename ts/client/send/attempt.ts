@@ -4,6 +4,7 @@ import { type UnusualFields, sendRequest } from '../../remoting/send-header.js'
 import { ALL_ENTRIES, type RemotingRequest, type RequestWaiter } from '../../remoting/types.js'
 import type { AutoList } from './auto-lists.js'
 import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
+import { mayBeListed } from './content.js'
 import type { Outlet } from './outlet.js'
 import { outcomeOf } from './response.js'
 import type { Send } from './send.js'
@@ -33,7 +34,7 @@ export function needsOwnRequest(
   content: SendContent,
   unusual: UnusualFields | undefined
 ): boolean {
-  return unusual !== undefined || content.reply || (instance.remoting.hasHooks && content.labels === undefined)
+  return unusual !== undefined || content.reply || (instance.remoting.hasHooks && !mayBeListed(content))
 }
 
 /**
@@ -47,7 +48,9 @@ export function transmit(sender: Sender, send: Send | undefined, attempt: Attemp
   const { mq, address, isBulk, timeoutMs, requestMs, mayMove } = attempt
   const content = attempt.content.batch ? sender.listHeaders.fit(address, attempt.content) : attempt.content
   const outlet = sender.outletOf(sender.table.brokerNameOf(mq))
-  if (needsOwnRequest(sender, content, attempt.unusual)) {
+  const escapesHooks =
+    sender.instance.remoting.hasHooks && (send === undefined || !outlet.isListed(address, mq, content))
+  if (escapesHooks || needsOwnRequest(sender, content, attempt.unusual)) {
     sendAlone(sender, outlet, send, { ...attempt, content })
     return undefined
   }

@@ -141,6 +141,11 @@ export function keyOf(content: SendContent): string | undefined {
   return typeof keys === 'object' ? ANY_KEY : keys
 }
 
+/** Whether it may go into an automatic list. That has one sysFlag for all messages, so none of them is compressed. */
+export function mayBeListed({ labels, sysFlag }: SendContent): boolean {
+  return labels !== undefined && sysFlag === 0
+}
+
 /** Whether it is the half message of a transaction for a lite topic. */
 export function isLiteHalf({ liteTopic, sysFlag }: SendContent): boolean {
   return liteTopic !== undefined && (sysFlag & MessageSysFlag.TRANSACTION_PREPARED) !== 0

@@ -60,6 +60,14 @@ export function unsentError(
     : new TimeoutError(text, timeoutMs)
 }
 
+/** The error of a send that has spent its time behind the earlier ones with its key. */
+export function turnError(topic: string, brokerName: string, timeoutMs: number): TimeoutError {
+  const text =
+    `the send to topic ${topic} was not dispatched to broker ${brokerName} within ${timeoutMs} ms: it has waited for ` +
+    'earlier sends with its key, because that broker could reorder them; use more keys, or a longer timeout'
+  return new TimeoutError(text, timeoutMs)
+}
+
 /** The error of a send whose time has ended before that of the request which it shares. */
 export function unansweredError(address: string, timeoutMs: number): TimeoutError {
   return new TimeoutError(`no response from ${address} within ${timeoutMs} ms`, timeoutMs, { address })

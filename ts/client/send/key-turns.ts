@@ -50,9 +50,14 @@ export class KeyTurns<Send extends KeyedSend> {
     return this.#byKey.size === 0
   }
 
+  /** Whether a request has one of the keys of a send. */
+  isInFlight({ turnKeys = [] }: Send): boolean {
+    return [turnKeys].flat().some(key => (this.#byKey.get(key)?.inFlight ?? 0) > 0)
+  }
+
   /** Whether a list with several keys has to stay at the head of its line, because one of them is in use. */
-  blocks({ turnKeys }: Send): boolean {
-    return typeof turnKeys === 'object' && turnKeys.some(key => (this.#byKey.get(key)?.inFlight ?? 0) > 0)
+  blocks(send: Send): boolean {
+    return typeof send.turnKeys === 'object' && this.isInFlight(send)
   }
 
   /** Keeps a send that has to wait for earlier ones with its key. Returns false if it may go. */

@@ -87,6 +87,11 @@ export class Line {
     return !this.#flight.isEmpty
   }
 
+  /** Whether a send that has not left is behind a request with its key. */
+  isKeyInFlight(send: LineSend): boolean {
+    return this.#turns.isInFlight(send)
+  }
+
   /** Whether a new send may leave without entering the line. */
   lets(address: string, keepsPlace: boolean, hasKey: boolean): boolean {
     if (this.#isRecovering) return !keepsPlace

@@ -75,13 +75,11 @@ export class ListSupport {
   }
 
   /**
-   * Whether a send goes into an automatic list, on a broker that takes no shared frames.
+   * Whether a broker that takes no shared frames gets a send in an automatic list.
    *
    * @param entryBytes an upper bound on its size
    */
-  takes(address: string, { labels, sysFlag, bodyBytes }: SendContent, entryBytes: number): boolean {
-    // A list has one sysFlag for all its messages, so it holds none that is compressed.
-    if (labels === undefined || sysFlag !== 0) return false
+  takes(address: string, { bodyBytes }: SendContent, entryBytes: number): boolean {
     if (entryBytes - bodyBytes > MAX_PROPERTIES_BYTES || 2 * entryBytes > this.maxBytes) return false
     return this.#sender.lists!.isAutoBatch || (this.#isKnownAsApache(address) && !this.#isOverloaded)
   }

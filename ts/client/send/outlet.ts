@@ -5,6 +5,7 @@ import type { SendTemplate, SendTemplateFields } from '../../remoting/types.js'
 import { SOON, afterMicrotasks, timers } from '../../timers.js'
 import { type AutoList, AutoLists } from './auto-lists.js'
 import { Batch, type Terms } from './batch.js'
+import { mayBeListed } from './content.js'
 import { ListSupport } from './list-support.js'
 import { QuotaWaits } from './quota-waits.js'
 import type { Sender } from './sender.js'
@@ -70,6 +71,11 @@ export class Outlet {
     // A list has one number for all its messages.
     if (slot.list === undefined || slot.list.entries.length === 1) sequence.advance()
     return slot
+  }
+
+  /** Whether {@link write} would put an attempt into an automatic list. */
+  isListed(address: string, mq: MessageQueue, content: SendContent): boolean {
+    return this.#isListed(address, content, entryBytesAtMost(this.#sender.table.wireTopic(mq.topic), content))
   }
 
   /** Whether {@link write} would put an attempt with a fixed queue into this list. */
@@ -149,9 +155,7 @@ export class Outlet {
   }
 
   #isListed(address: string, content: SendContent, bytes: number): boolean {
-    return (
-      content.labels !== undefined && !this.sharesFrames(address) && this.listSupport.takes(address, content, bytes)
-    )
+    return mayBeListed(content) && !this.sharesFrames(address) && this.listSupport.takes(address, content, bytes)
   }
 
   #seriesIn(sequence: Sequence, { address, isBulk }: Terms): number {

@@ -28,7 +28,7 @@ import { withCompressed, withoutCompression, withoutProperties } from './content
 import { Deadline } from './deadline.js'
 import { FailedAttempts } from './failed-attempts.js'
 import { noLiteTransactionsError, noTimersError } from './failure.js'
-import { sendError, unansweredError, unknownTypeError, unsentError } from './failure.js'
+import { sendError, turnError, unansweredError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { isListRefusal } from './list-support.js'
@@ -760,6 +760,7 @@ export class Send implements LineSend, AbortListener {
     else if (this.#stage === 'type' && table.get(topic) !== undefined) this.#fail(unknownTypeError(topic, timeoutMs))
     else if (cause !== undefined) this.giveUp(cause)
     else if (this.#attempts !== undefined) this.#giveUp()
+    else if (this.#line?.isKeyInFlight(this) === true) this.#fail(turnError(topic, this.#place.brokerName, timeoutMs))
     else this.#fail(unsentError(instance, topic, this.#place.mq, timeoutMs))
   }
 

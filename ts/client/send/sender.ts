@@ -177,8 +177,9 @@ export class Sender {
    */
   #findFreeWay(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): string | undefined {
     if (plan.keepsPriority !== undefined || this.backPressure.isFullFor(mode)) return undefined
-    if (needsOwnRequest(this, content, plan.unusualFields) || this.compressesFirst(content, plan, mode))
-      return undefined
+    // Only `transmit` finds out whether RPC hooks see a send in a list or by itself.
+    if (this.instance.remoting.hasHooks || needsOwnRequest(this, content, plan.unusualFields)) return undefined
+    if (this.compressesFirst(content, plan, mode)) return undefined
     const info = this.routeOf(content.topic)
     if (info === undefined) return undefined
     place.mq = place.first(info, plan, content)
