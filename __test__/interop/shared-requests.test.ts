@@ -14,6 +14,16 @@ allowInFile(OUTAGE)
 const BROKER_MAX_BYTES = 20_000
 const KEYS = 7
 
+/** What all messages of a test have alike. */
+const common = ({ properties, sysFlag }: MessageExt) => ({
+  ...Object.fromEntries(properties),
+  sysFlag,
+  UNIQ_KEY: '',
+  KEYS: '',
+  MIN_OFFSET: '',
+  MAX_OFFSET: ''
+})
+
 describe("a producer with default options on Apache's broker", () => {
   let nameServer: ApacheNameServer
   let broker: ApacheBroker
@@ -56,14 +66,6 @@ describe("a producer with default options on Apache's broker", () => {
     await send(0)
     const results = await Promise.all(Array.from({ length: 200 }, (_, n) => send(n + 1)))
     const messages = await stored(topic, 201)
-    const common = ({ properties, sysFlag }: MessageExt) => ({
-      ...Object.fromEntries(properties),
-      sysFlag,
-      UNIQ_KEY: '',
-      KEYS: '',
-      MIN_OFFSET: '',
-      MAX_OFFSET: ''
-    })
     const single = common(messages.find(({ keys }) => keys === 'key0')!)
     assert.equal(Reflect.get(single, 'MSG_REGION'), 'eu')
     for (const message of messages) assert.deepEqual(common(message), single)

@@ -8,18 +8,22 @@ import { until } from '../../support/until.js'
 
 allowInFile(OUTAGE, NOT_FOUND)
 
+const isOnB = ({ topic, brokerName }: MessageQueue): boolean => topic === 'Orders' && brokerName === 'b'
+
 for (const orderly of [false, true]) {
-  it(`a consumer goes on where it was, although it could not store that: orderly ${orderly}`, async () => {
+  it(`a consumer goes on where it was, although it could not store that: orderly ${orderly}`, async t => {
     await using nameServer = await NameServer.start({ port: 0 })
     using directory = new TemporaryDirectory()
     const namesrvAddr = nameServer.address
     const startB = () =>
       startServer({ nameServers: [namesrvAddr], dataDir: directory.path, config: { brokerName: 'b' } })
-    await using _a = await startServer({ nameServers: [namesrvAddr], config: { brokerName: 'a' } })
+    const a = await startServer({ nameServers: [namesrvAddr], config: { brokerName: 'a' } })
+    t.after(() => a.shutdown())
     await using b = await startB()
     await using admin = new Admin({ namesrvAddr })
     await using producer = new Producer({ namesrvAddr, producerGroup: 'shop', sendMsgTimeout: 30_000 })
     await Promise.all([admin.start(), producer.start()])
+    await until('both have registered', async () => (await admin.brokers.list()).length === 2)
     await admin.topics.create('Orders', { readQueueNums: 1, writeQueueNums: 1 })
     const send = (body: string) => producer.send({ topic: 'Orders', body }, new MessageQueue('Orders', 'b', 0))
 
@@ -34,12 +38,12 @@ for (const orderly of [false, true]) {
     await until('it is handled', () => seen.length === 1)
 
     await b.shutdown()
-    const isOnB = ({ topic, brokerName }: MessageQueue): boolean => topic === 'Orders' && brokerName === 'b'
     await until('the queue is given up', () => !consumer.assignedMessageQueues.some(isOnB))
-    await using _restarted = await startB()
+    await using restarted = await startB()
     await send('after')
     await until('the next is handled', () => seen.includes('after'))
     assert.deepEqual(seen, ['before', 'after'])
     await Promise.all([consumer.shutdown(), producer.shutdown()])
+    await Promise.all([a.shutdown(), restarted.shutdown()])
   })
 }

@@ -18,6 +18,9 @@ const burst = (producer: Producer, count: number, bytes?: number) =>
   Promise.all(messages(count, bytes).map(message => producer.send(message)))
 const bytesOf = (sends: FakeSend[]): number => sends.reduce((sum, { fields }) => sum + fields.body.length, 0)
 
+const describeRequest = (send: FakeSend): string =>
+  `${decodeProperties(send.fields.properties).get('__SHARDINGKEY')}: ${bodiesOf(send).join(' ')}`
+
 describe('concurrent sends', () => {
   it('take turns over the queues, and share a request for each', async () => {
     const { remoting, producer } = await warmProducer({}, { a: 4 })
@@ -121,8 +124,6 @@ describe('concurrent sends', () => {
       await burst(producer, 1)
       await settle()
       await Promise.all([...'aba'].map(key => producer.send({ topic: 'T', body: key, orderingKey: key })))
-      const describeRequest = (send: FakeSend): string =>
-        `${decodeProperties(send.fields.properties).get('__SHARDINGKEY')}: ${bodiesOf(send).join(' ')}`
       assert.deepEqual(remoting.sends.slice(1).map(describeRequest), expected)
       await producer.shutdown()
     })
@@ -201,20 +202,20 @@ describe('a list that the broker refuses', () => {
   })
 })
 
-describe('after a broker has said that it is busy', () => {
-  async function afterRefusal(brokers?: Record<string, number>) {
-    const started = await warmProducer({ sendMsgTimeout: 30_000 }, brokers)
-    const { remoting, producer, hold } = started
-    remoting.onSend = send => {
-      remoting.onSend = stored
-      refused(send, 2, BUSY)
-    }
-    await producer.send({ topic: 'T', body: 'refused once' }, (await producer.fetchPublishMessageQueues('T'))[0]!)
-    remoting.sends.length = 0
-    hold()
-    return started
+async function afterRefusal(brokers?: Record<string, number>) {
+  const started = await warmProducer({ sendMsgTimeout: 30_000 }, brokers)
+  const { remoting, producer, hold } = started
+  remoting.onSend = send => {
+    remoting.onSend = stored
+    refused(send, 2, BUSY)
   }
+  await producer.send({ topic: 'T', body: 'refused once' }, (await producer.fetchPublishMessageQueues('T'))[0]!)
+  remoting.sends.length = 0
+  hold()
+  return started
+}
 
+describe('after a broker has said that it is busy', () => {
   it('single sends wait for its window, but not for more than two thirds of their time', async t => {
     const { remoting, producer, requests } = await afterRefusal()
     mockTimers(t)
