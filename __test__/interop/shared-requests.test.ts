@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { after, before, describe, it } from 'node:test'
-import { Admin, type MessageExt, type MessageInit, Producer, type ProducerOptions } from '../../ts/index.js'
+import {
+  Admin,
+  type MessageExt,
+  type MessageInit,
+  Producer,
+  type ProducerOptions,
+  TransactionProducer
+} from '../../ts/index.js'
 import { OUTAGE, allowInFile } from '../support/background-errors.js'
 import { storedIn } from '../support/clients/stored.js'
 import { updateTopic } from '../support/clients/topics.js'
@@ -83,6 +90,46 @@ describe("a producer with default options on Apache's broker", () => {
     const inLog = messages.toSorted((one, other) => one.commitLogOffset.compare(other.commitLogOffset))
     const runs = inLog.filter((message, at) => message.queueId !== inLog[at - 1]?.queueId)
     assert.ok(runs.length < 20, `the log has ${runs.length} runs of one queue`)
+  })
+
+  it('lets a topic with compaction refuse a message without keys, which it would drop from a list', async () => {
+    const topic = 'Compacted'
+    await admin.topics.create(topic, {
+      readQueueNums: 2,
+      writeQueueNums: 2,
+      attributes: { 'cleanup.policy': 'COMPACTION' }
+    })
+    await using producer = await producerFor(topic)
+    await producer.send({ topic, body: 'b', keys: 'first' })
+    const allKeys = Array.from({ length: 40 }, (_, n) => (n % 10 === 9 ? undefined : `key${n}`))
+    const outcomes = await Promise.allSettled(allKeys.map(keys => producer.send({ topic, body: 'b', keys })))
+    assert.deepEqual(
+      outcomes.map(({ status }) => status),
+      allKeys.map(keys => (keys === undefined ? 'rejected' : 'fulfilled'))
+    )
+  })
+
+  it('commits the concurrent transactions of a key in order', async () => {
+    const topic = 'Transactions'
+    await (await producerFor(topic)).shutdown()
+    const transactionListener = { checkLocalTransaction: () => 'UNKNOW' as const }
+    await using producer = new TransactionProducer({
+      namesrvAddr: nameServer.address,
+      producerGroup: 'committing',
+      sendMsgTimeout: 60_000,
+      transactionListener
+    })
+    await producer.start()
+    const flags = [...Array(300).keys()]
+    await Promise.all(
+      flags.map(flag =>
+        producer.sendMessageInTransaction({ topic, body: 'b', orderingKey: 'k', flag }, () => 'COMMIT_MESSAGE')
+      )
+    )
+    assert.deepEqual(
+      (await stored(topic, flags.length)).map(({ flag }) => flag),
+      flags
+    )
   })
 
   const ways: Record<string, (producer: Producer, messages: MessageInit[]) => Promise<unknown>> = {

@@ -10,7 +10,9 @@ export interface Features {
   /** A 4.x broker accepts timers, but delivers them at once. */
   readonly isBefore5: boolean
   /** See {@link copiesListHeader}. */
-  readonly copiesListHeader: boolean | undefined
+  readonly copiesListHeader: boolean
+  /** Whether it is the remoting port of Apache's proxy. */
+  readonly isProxy: boolean
   /** Whether it takes sends that share a frame. */
   readonly takesSharedFrames: boolean
   /** Whether it checks the numbers of attempts, so that none overtakes another. */
@@ -25,12 +27,18 @@ export interface Features {
 
 /** The features in the response to a heartbeat. Brokers up to 0.5.0 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
-  const ofApache = { copiesListHeader: copiesListHeader(version), takesSharedFrames: false, checksOrder: false }
+  const ofApache = {
+    isProxy: version === 0,
+    copiesListHeader: copiesListHeader(version),
+    takesSharedFrames: false,
+    checksOrder: false
+  }
   if (isBefore5(version)) return { ...ofApache, isBefore5: true, isOwn: false }
   const { sharedSends, checksOrder, wireCompression, maxRetryDelayMs } = extFields
   if (sharedSends === undefined) return { ...ofApache, isBefore5: false, isOwn: undefined }
   return {
     isBefore5: false,
+    isProxy: false,
     copiesListHeader: false,
     takesSharedFrames: sharedSends === 'true',
     checksOrder: checksOrder === 'true',

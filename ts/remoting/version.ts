@@ -18,10 +18,10 @@ export function knowsNodeJs(version: number): boolean {
 
 /**
  * Whether the broker appends the properties of a list's header to those of each message, where they replace the
- * message's own (`store/MessageExtEncoder.java#encode` of 5.3.1). Undefined for a proxy, which hides its brokers.
+ * message's own (`store/MessageExtEncoder.java#encode` of 5.3.1). A proxy does not tell that of its brokers.
  */
-export function copiesListHeader(version: number): boolean | undefined {
-  return version === 0 ? undefined : version < FIRST_5_3_4
+export function copiesListHeader(version: number): boolean {
+  return version > 0 && version < FIRST_5_3_4
 }
 
 /** Whether the broker knows the field `suspend` (`remoting/protocol/header/ChangeInvisibleTimeRequestHeader.java`). */

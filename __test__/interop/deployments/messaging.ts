@@ -91,6 +91,26 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
     }
   })
 
+  it('delivers compressed bodies that have waited so long for their key that they share a batch', async () => {
+    const { at, topic, sending, consuming } = await prepare('Overdue', 'FIFO')
+    await using producer = await startProducer(at, sending)
+    const bodies = numbered('m', 20).map(name => name.padEnd(8_000, '.'))
+    const send = (body: string) => producer.send({ topic, body, orderingKey: 'k' }, 6_000)
+    await send(bodies[0]!)
+    const sends = bodies.slice(1).map(send)
+    // A third of their timeout passes.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_100)
+    await Promise.all(sends)
+    await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+    const received = (await consumer.untilReceived(bodies.length)).toSorted((a, b) =>
+      a.queueOffset.compare(b.queueOffset)
+    )
+    assert.deepEqual(
+      received.map(({ body }) => `${body}`),
+      bodies
+    )
+  })
+
   for (const orderly of [false, true]) {
     it(`retries, dead-letters and replays a compressed message of ${orderly ? 'an orderly' : 'a concurrent'} group`, async () => {
       const { at, topic, sending, consuming } = await prepare(orderly ? 'Orderly' : 'Retried')

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import { AbortedError, type SendError, TimeoutError } from '../../../ts/errors.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { timers } from '../../../ts/timers.js'
 import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
 import { settle } from '../../support/fakes/fake-remoting.js'
 import { bodiesOf, refused, stored } from '../../support/fakes/lists.js'
@@ -103,7 +104,7 @@ describe("the sends of a key on Apache's broker", () => {
   it('include those of the hash selector with one argument', async () => {
     const { remoting, producer, hold, requests } = await warmProducer({ autoBatch: false })
     hold()
-    const sends = [7, 7, 8].map((arg, n) => producer.send({ topic: 'T', body: `${n}` }, selectMessageQueueByHash, arg))
+    const sends = [7, 7, 8].map((arg, n) => producer.send(keyed(`${n}`, `own${n}`), selectMessageQueueByHash, arg))
     assert.deepEqual(await requests(), [['0'], ['2']])
     remoting.onSend = stored
     remoting.sends.forEach(send => stored(send))
@@ -205,24 +206,58 @@ describe("the sends of a key on Apache's broker", () => {
     await producer.shutdown()
   })
 
-  it('are compressed one at a time, until they have waited for a third of their time', async t => {
+  it('go one at a time if they are compressed, until they have waited for a third of their time', async t => {
+    const { remoting, producer, hold } = await warmProducer()
+    const requests = (count: number) => until(`${count} requests`, () => remoting.sends.length === count)
+    let skippedMs = 0
+    t.mock.method(timers, 'now', () => Date.now() + skippedMs)
+    hold()
+    const sends = [...'1234'].map(digit => producer.send(keyed(digit.repeat(5_000)), 60_000))
+    await requests(1)
+    stored(remoting.sends[0]!)
+    await requests(2)
+    skippedMs = 21_000
+    stored(remoting.sends[1]!)
+    await requests(3)
+    assert.deepEqual(
+      remoting.sends.map(send => [send.fields.sysFlag & 1, bodiesOf(send).length]),
+      [
+        [1, 1],
+        [1, 1],
+        [1, 2]
+      ]
+    )
+    stored(remoting.sends[2]!)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('go on after a timeout, although the request lasts longer for another send', async t => {
     const { remoting, producer, hold, requests } = await warmProducer()
     mockTimers(t)
     hold()
-    const sends = [...'1234'].map(digit => producer.send(keyed(digit.repeat(5_000))))
-    await requests()
-    stored(remoting.sends[0]!)
-    await requests()
-    t.mock.timers.tick(1_100)
-    stored(remoting.sends[1]!)
-    await requests()
-    assert.deepEqual(
-      remoting.sends.map(({ fields }) => fields.sysFlag & 1),
-      [1, 1, 0]
-    )
-    assert.deepEqual(bodiesOf(remoting.sends[2]!), ['3'.repeat(5_000), '4'.repeat(5_000)])
-    stored(remoting.sends[2]!)
+    const sends = [assert.rejects(producer.send(keyed('1'), 500)), producer.send({ topic: 'T', body: 'any' }, 60_000)]
+    await settle()
+    sends.push(producer.send(keyed('2')))
+    t.mock.timers.tick(500)
+    assert.deepEqual(await requests(), [['1'], ['any'], ['2']])
+    remoting.sends.forEach(send => stored(send))
     await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('hold up no other key while a list waits for one of its keys', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const sends = [producer.send(keyed('a1', 'a'))]
+    await settle()
+    sends.push(producer.send([keyed('a2', 'a'), keyed('b1', 'b')]), producer.send(keyed('b2', 'b')))
+    sends.push(producer.send(keyed('c1', 'c')))
+    assert.deepEqual(await requests(), [['a1'], ['c1']])
+    remoting.onSend = stored
+    remoting.sends.forEach(send => stored(send))
+    await Promise.all(sends)
+    assert.deepEqual((await requests()).slice(2), [['a2', 'b1'], ['b2']])
     await producer.shutdown()
   })
 

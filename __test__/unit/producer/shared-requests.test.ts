@@ -129,6 +129,20 @@ describe('concurrent sends', () => {
     })
   }
 
+  it('go by themselves without keys, until their topic has taken such a message', async () => {
+    const { remoting, producer } = await newProducer()
+    const isRefused = (send: FakeSend): boolean => !send.template.batch && !send.fields.properties.includes('KEYS')
+    remoting.onSend = send => (isRefused(send) ? refused(send, 13, 'Required message key is missing') : stored(send))
+    await producer.send({ topic: 'T', body: 'b', keys: 'k' })
+    await settle()
+    const sends = ['k', undefined, 'l'].map(keys => producer.send({ topic: 'T', body: 'b', keys }))
+    assert.deepEqual(
+      (await Promise.allSettled(sends)).map(({ status }) => status),
+      ['fulfilled', 'rejected', 'fulfilled']
+    )
+    await producer.shutdown()
+  })
+
   it('count one by one for back-pressure', async () => {
     const { remoting, producer, hold, requests } = await warmProducer({ backPressureForAsyncSendNum: 10 })
     hold()

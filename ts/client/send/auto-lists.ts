@@ -20,6 +20,8 @@ export interface AutoList {
   /** Its first message. The others are alike in all that the header has. */
   readonly first: SendContent
   readonly series: number
+  /** Whether it has an id of its own, so that a topic with queues of type BatchCQ stores it as one message. */
+  readonly isJavaBatch: boolean
   /**
    * Whether its header has their tags and keys, which a topic with queues of type BatchCQ needs. Otherwise tags may
    * differ.
@@ -140,9 +142,21 @@ export class AutoLists {
   }
 
   #begin(mq: MessageQueue, first: SendContent, series: number): AutoList {
-    const isLabelled = this.#settings.isAutoBatch && this.#table.get(first.topic)?.splitsBatches !== true
+    const isJavaBatch = this.#settings.isAutoBatch && first.sysFlag === 0
+    const isLabelled = isJavaBatch && this.#table.get(first.topic)?.splitsBatches !== true
     const index = this.all.length
-    const list = { index, mq, first, series, isLabelled, entries: [], keys: '', bytes: 0, bornTimestampMs: 0 }
+    const list = {
+      index,
+      mq,
+      first,
+      series,
+      isJavaBatch,
+      isLabelled,
+      entries: [],
+      keys: '',
+      bytes: 0,
+      bornTimestampMs: 0
+    }
     this.all.push(list)
     return list
   }
@@ -159,6 +173,7 @@ function isAlike(list: AutoList, content: SendContent, series: number): boolean 
   const { first } = list
   return (
     mayShareNumber(list.series, series) &&
+    first.sysFlag === content.sysFlag &&
     first.priority === content.priority &&
     first.labels!.waitStoreMsgOK === content.labels!.waitStoreMsgOK &&
     (!list.isLabelled || first.labels!.tags === content.labels!.tags) &&

@@ -220,7 +220,7 @@ export class Batch implements RequestWaiter, AbortListener {
     const slot = this.#slots[entry]!
     const { recipient, mq, serial, bodyBytes, charge, observer } = slot
     if (this.#outcome !== 'overloaded') this.#outcome = 'stored'
-    if (!this.#isShared) this.#outlet.listSupport.noteStored(result)
+    if (!this.#isShared) this.#outlet.listSupport.noteStored(result, slot.isKeyless)
     const mayRetry = result.sendStatus !== SendStatus.SEND_OK && sender.settings.retryAnotherBrokerWhenNotStoreOK
     if (mayRetry) return this.takeOut(entry).onStored(result, wireBytes)
     if (isSend(recipient)) {

@@ -141,9 +141,17 @@ export function keyOf(content: SendContent): string | undefined {
   return typeof keys === 'object' ? ANY_KEY : keys
 }
 
-/** Whether it may go into an automatic list. That has one sysFlag for all messages, so none of them is compressed. */
-export function mayBeListed({ labels, sysFlag }: SendContent): boolean {
-  return labels !== undefined && sysFlag === 0
+/**
+ * Whether it may go into an automatic list. A broker gives all messages the sysFlag of their list, so compressed bodies
+ * can share one. Apache's clients never send such a list, so it is made only for sends that are overdue.
+ */
+export function mayBeListed({ labels, sysFlag, compress, isOverdue }: SendContent): boolean {
+  return labels !== undefined && !compress && (sysFlag === 0 || isOverdue === true)
+}
+
+/** Whether it has no `keys`, and might go into an automatic list. */
+export function isKeyless({ labels }: SendContent): boolean {
+  return labels !== undefined && (labels.keys === undefined || labels.keys.trim() === '')
 }
 
 /** Whether it is the half message of a transaction for a lite topic. */
@@ -158,11 +166,6 @@ export function isLiteHalf({ liteTopic, sysFlag }: SendContent): boolean {
 export function withCompressed(content: SendContent, compressed: Buffer): SendContent {
   if (compressed.length < content.bodyBytes)
     return { ...content, body: compressed, bodyBytes: compressed.length, compress: false }
-  return withoutCompression(content)
-}
-
-/** The content of a message that was marked for compression, and is sent as it is. */
-export function withoutCompression(content: SendContent): SendContent {
   return { ...content, sysFlag: content.sysFlag & ~COMPRESSION_FLAGS, compress: false }
 }
 

@@ -1,4 +1,4 @@
-import { ConnectionError, type RocketMQError } from '../../errors.js'
+import { ConnectionError, type RocketMQError, SendError } from '../../errors.js'
 import { SOON, timers } from '../../timers.js'
 import { ONEWAY_LOSS } from '../outages.js'
 import type { Sender } from './sender.js'
@@ -32,7 +32,9 @@ export class DroppedOneways {
     this.#reportedAtMs = timers.now()
     for (const [brokerName, { count, cause }] of dropped) {
       const sends = count === 1 ? 'a one-way send' : `${count} one-way sends`
-      const text = `${sends} to broker ${brokerName} may not have left this process: ${cause.message}; use send() for messages that must not be lost`
+      // Only a send that has asked for a response can fail after it has left.
+      const fate = cause instanceof SendError ? 'may not be stored' : 'may not have left this process'
+      const text = `${sends} to broker ${brokerName} ${fate}: ${cause.message}; use send() for messages that must not be lost`
       const error = new ConnectionError(text, instance.routes.masterAddress(brokerName) ?? '', { cause })
       const reporter = table.status ?? instance
       reporter.report(error, ONEWAY_LOSS.dropped)

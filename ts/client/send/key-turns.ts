@@ -16,6 +16,8 @@ export interface KeyedSend {
   mayJoin(list: AutoList): boolean
 }
 
+const NONE: readonly never[] = []
+
 /** The sends of one key. */
 interface Turn<Send> {
   readonly key: string
@@ -38,7 +40,7 @@ interface Turn<Send> {
 export class KeyTurns<Send extends KeyedSend> {
   readonly #byKey = new Map<string, Turn<Send>>()
   /** By the serial of each attempt in flight. */
-  readonly #taken = new Map<number, Turn<Send> | Turn<Send>[]>()
+  readonly #taken = new Map<number, readonly Turn<Send>[]>()
   readonly #line: Heap<Send>
 
   /** @param line the sends that are next to go */
@@ -51,23 +53,18 @@ export class KeyTurns<Send extends KeyedSend> {
   }
 
   /** Whether a request has one of the keys of a send. */
-  isInFlight({ turnKeys = [] }: Send): boolean {
-    return [turnKeys].flat().some(key => (this.#byKey.get(key)?.inFlight ?? 0) > 0)
+  isInFlight(send: Send): boolean {
+    return this.#turnsOf(send).some(({ inFlight }) => inFlight > 0)
   }
 
-  /** Whether a list with several keys has to stay at the head of its line, because one of them is in use. */
-  blocks(send: Send): boolean {
-    return typeof send.turnKeys === 'object' && this.isInFlight(send)
-  }
-
-  /** Keeps a send that has to wait for earlier ones with its key. Returns false if it may go. */
+  /** Keeps a send that has to wait for earlier ones with one of its keys. Returns false if it may go. */
   holds(send: Send): boolean {
-    const turn = this.#turnOf(send)
-    if (turn === undefined) return false
-    const isFirst = (firstOf(turn)?.serial ?? Infinity) > send.serial
-    if (isFirst && (turn.inFlight === 0 || !send.needsTurn || mayJoin(send, turn))) return false
-    turn.waiting ??= new Heap<Send>((a, b) => a.serial < b.serial)
-    turn.waiting.push(send)
+    if (this.#turnsOf(send).every(turn => mayTake(send, turn))) return false
+    for (const key of keysOf(send)) {
+      const turn = this.#turnFor(key)
+      turn.waiting ??= new Heap<Send>((a, b) => a.serial < b.serial)
+      turn.waiting.push(send)
+    }
     return true
   }
 
@@ -77,20 +74,18 @@ export class KeyTurns<Send extends KeyedSend> {
    * @returns the list that it has to join, if its key has one
    */
   take(send: Send): AutoList | undefined {
-    const { turnKeys, serial } = send
-    if (turnKeys === undefined) return undefined
     if (!send.needsTurn) {
-      const turn = this.#turnOf(send)
-      if (turn !== undefined) this.#passOn(turn)
+      for (const turn of this.#turnsOf(send)) this.#passOn(turn)
       return undefined
     }
-    if (typeof turnKeys === 'object') {
-      const turns = turnKeys.map(key => this.#begin(key, send))
-      this.#taken.set(serial, turns)
-      return undefined
+    const turns = keysOf(send).map(key => this.#turnFor(key))
+    const list = turns[0]!.last?.list
+    this.#taken.set(send.serial, turns)
+    for (const turn of turns) {
+      turn.inFlight++
+      turn.last = send
     }
-    const list = this.#byKey.get(turnKeys)?.last?.list
-    this.#taken.set(serial, this.#begin(turnKeys, send))
+    for (const turn of turns) this.#passOn(turn)
     return list
   }
 
@@ -99,51 +94,56 @@ export class KeyTurns<Send extends KeyedSend> {
     const taken = this.#taken.size === 0 ? undefined : this.#taken.get(serial)
     if (taken === undefined) return false
     this.#taken.delete(serial)
-    if (Array.isArray(taken)) for (const turn of taken) this.#end(turn)
-    else this.#end(taken)
+    for (const turn of taken) if (--turn.inFlight === 0) turn.last = undefined
+    for (const turn of taken) if (turn.inFlight === 0) this.#passOn(turn)
     return true
   }
 
   /** A send has succeeded or failed for good. It may have been the one that the others of its key wait for. */
   ended(send: Send): void {
-    const turn = this.#turnOf(send)
-    if (turn?.inFlight === 0) this.#passOn(turn)
+    for (const turn of this.#turnsOf(send)) if (turn.inFlight === 0) this.#passOn(turn)
   }
 
   /** Returns all waiting sends to the line. */
   returnAll(): void {
-    for (const turn of this.#byKey.values()) {
-      for (const send of turn.waiting?.items ?? []) this.#line.push(send)
-      turn.waiting = undefined
-      this.#passOn(turn)
-    }
+    const turns = [...this.#byKey.values()]
+    for (const send of new Set(turns.flatMap(({ waiting }) => waiting?.items ?? []))) this.#line.push(send)
+    for (const turn of turns) turn.waiting = undefined
+    for (const turn of turns) this.#passOn(turn)
   }
 
-  #turnOf(send: Send): Turn<Send> | undefined {
-    const key = this.isEmpty ? undefined : send.turnKeys
-    return typeof key === 'string' ? this.#byKey.get(key) : undefined
+  /** Those of its keys that are in use. */
+  #turnsOf(send: Send): readonly Turn<Send>[] {
+    const keys = this.isEmpty ? undefined : send.turnKeys
+    if (keys === undefined) return NONE
+    if (typeof keys !== 'string') return keys.flatMap(key => this.#byKey.get(key) ?? [])
+    const turn = this.#byKey.get(keys)
+    return turn === undefined ? NONE : [turn]
   }
 
-  #begin(key: string, send: Send): Turn<Send> {
+  #turnFor(key: string): Turn<Send> {
     let turn = this.#byKey.get(key)
     if (turn === undefined) this.#byKey.set(key, (turn = { key, inFlight: 0, last: undefined, waiting: undefined }))
-    turn.inFlight++
-    turn.last = send
-    this.#passOn(turn)
     return turn
-  }
-
-  #end(turn: Turn<Send>): void {
-    if (--turn.inFlight > 0) return
-    turn.last = undefined
-    this.#passOn(turn)
   }
 
   /** Returns the next send of a key to the line, and forgets a key that nothing uses. */
   #passOn(turn: Turn<Send>): void {
-    if (firstOf(turn) !== undefined) this.#line.push(turn.waiting!.shift()!)
-    else if (turn.inFlight === 0) this.#byKey.delete(turn.key)
+    const next = firstOf(turn)
+    if (next === undefined) {
+      if (turn.inFlight === 0) this.#byKey.delete(turn.key)
+      return
+    }
+    const turns = this.#turnsOf(next)
+    // A list with several keys waits in the turn of each, until the last of them is free.
+    if (turns.length > 1 && turns.some(each => each.inFlight > 0 || firstOf(each) !== next)) return
+    for (const each of turns) each.waiting!.shift()
+    this.#line.push(next)
   }
+}
+
+function keysOf({ turnKeys }: KeyedSend): readonly string[] {
+  return typeof turnKeys === 'string' ? [turnKeys] : turnKeys!
 }
 
 function firstOf<Send extends KeyedSend>({ waiting }: Turn<Send>): Send | undefined {
@@ -151,6 +151,9 @@ function firstOf<Send extends KeyedSend>({ waiting }: Turn<Send>): Send | undefi
   return waiting?.first
 }
 
-function mayJoin<Send extends KeyedSend>(send: Send, { last }: Turn<Send>): boolean {
-  return last?.list !== undefined && send.mayJoin(last.list)
+function mayTake<Send extends KeyedSend>(send: Send, turn: Turn<Send>): boolean {
+  if ((firstOf(turn)?.serial ?? Infinity) < send.serial) return false
+  if (turn.inFlight === 0 || !send.needsTurn) return true
+  const list = turn.last?.list
+  return list !== undefined && send.mayJoin(list)
 }

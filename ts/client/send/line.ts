@@ -213,7 +213,7 @@ export class Line {
   }
 
   #mayGo(send: LineSend): boolean {
-    return send.prepare() && (!send.keepsPlace || this.#mayUse(send.address)) && !this.#turns.blocks(send)
+    return send.prepare() && (!send.keepsPlace || this.#mayUse(send.address))
   }
 
   /**

@@ -27,7 +27,6 @@ export class ListRequests implements RequestWaiter {
   readonly #batch: Batch
   readonly #lists: readonly AutoList[]
   readonly #addedProperties: Buffer
-  readonly #isAutoBatch: boolean
   /** Those that were taken back from the connection, if they had not left, because one of their sends has ended. */
   #withdrawn: Set<AutoList> | undefined
 
@@ -37,7 +36,6 @@ export class ListRequests implements RequestWaiter {
     this.#batch = batch
     this.#lists = lists.all
     this.#addedProperties = lists.rules.addedProperties
-    this.#isAutoBatch = sender.lists!.isAutoBatch
   }
 
   get isEnded(): boolean {
@@ -116,8 +114,8 @@ export class ListRequests implements RequestWaiter {
   }
 
   /** Whether it is sent as the message that it has. A topic with queues of type BatchCQ needs Java's batches. */
-  #isSingle({ entries }: AutoList): boolean {
-    return entries.length === 1 && !this.#isAutoBatch
+  #isSingle({ entries, isJavaBatch }: AutoList): boolean {
+    return entries.length === 1 && !isJavaBatch && !this.#sender.instance.remoting.hasHooks
   }
 
   #submitToHooks(slab: EntryBuffer, to: string, timeoutMs: number): void {
@@ -161,9 +159,9 @@ export class ListRequests implements RequestWaiter {
    * The encoded properties of the request (`ProduceAccumulator.java#MessageAccumulation.batch`). Apache's proxy checks
    * the type of a topic against them. Only a list with an id of its own can be stored as one message.
    */
-  #headerOf({ first, isLabelled, keys, bornTimestampMs }: AutoList): string {
+  #headerOf({ first, isJavaBatch, isLabelled, keys, bornTimestampMs }: AutoList): string {
     const { labels, orderingKey, priority } = first
-    const id = this.#isAutoBatch ? uniqueId(uniqueIdHead(bornTimestampMs), nextUniqueCount()) : undefined
+    const id = isJavaBatch ? uniqueId(uniqueIdHead(bornTimestampMs), nextUniqueCount()) : undefined
     const distinctKeys = keys === '' ? [] : [...new Set(keys.split(KEY_SEPARATOR))].filter(key => key !== '')
     return (
       optional(MessageConst.UNIQ_KEY, id) +
@@ -185,7 +183,7 @@ export class ListRequests implements RequestWaiter {
   #stored(list: AutoList, result: SendResult): void {
     const { entries, mq } = list
     const isSplit = result.msgId === ''
-    if (this.#isAutoBatch) this.#sender.table.get(mq.topic)?.noteBatch(mq, isSplit)
+    if (list.isJavaBatch) this.#sender.table.get(mq.topic)?.noteBatch(mq, isSplit)
     if (!isSplit && !list.isLabelled) {
       const text = `topic ${mq.topic} was recreated with queues of type BatchCQ on broker ${mq.brokerName}, where no filter or query finds this message: send it again`
       return this.#fail(list, new ProtocolError(text), 'stored')

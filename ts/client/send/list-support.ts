@@ -3,15 +3,13 @@ import { BrokerError, RocketMQError } from '../../errors.js'
 import { MessageConst, encodeProperty } from '../../message/properties.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
-import { Gate } from './gate.js'
+import { isKeyless, turnKeysOf } from './content.js'
+import { FirstBurst } from './first-burst.js'
+import type { Gate } from './gate.js'
 import type { SendResult } from './result.js'
 import type { Sender } from './sender.js'
 import type { SendContent } from './types.js'
 
-/** So many sends go to an unknown broker without waiting. A whole burst of single requests could overrun it. */
-const FIRST_SENDS = 8
-/** If the first responses take longer, the waiting sends leave without lists. */
-const MAX_FIRST_WAIT_MS = 250
 /** An operator may raise the broker's limit, and a list may have been refused for one invalid message. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
 /** For so long after it was last overloaded, a broker that drops the responses to lists gets single sends. */
@@ -56,16 +54,17 @@ export class ListSupport {
   #overloadedAtMs: number | undefined
   /** From the last response that has acknowledged a send. */
   #stored: { readonly regionId: string; readonly traceOn: boolean; readonly properties: Buffer } | undefined
-  /** Where a first burst waits until it is known whether it can leave in lists. Undefined afterwards. */
-  #firstGate: Gate | undefined
-  #firstSends = 0
-  #firstWait: { readonly address: string; readonly timer: NodeJS.Timeout } | undefined
+  /**
+   * The topics that have taken a message without `keys`. One with compaction refuses such a message only if it is sent
+   * by itself. In a list it is acknowledged, and never delivered.
+   */
+  readonly #takesKeyless = new Set<string>()
+  /** By topic. */
+  readonly #firstBursts = new Map<string, FirstBurst>()
 
   constructor(sender: Sender, brokerName: string) {
     this.#sender = sender
     this.#brokerName = brokerName
-    if (sender.lists?.isAutoBatch !== false) return
-    this.#firstGate = new Gate(() => this.#firstGate === undefined || this.#firstSends < FIRST_SENDS)
   }
 
   /** The largest list that is worth trying; 0 if the broker takes none. */
@@ -79,9 +78,13 @@ export class ListSupport {
    *
    * @param entryBytes an upper bound on its size
    */
-  takes(address: string, { bodyBytes }: SendContent, entryBytes: number): boolean {
-    if (entryBytes - bodyBytes > MAX_PROPERTIES_BYTES || 2 * entryBytes > this.maxBytes) return false
-    return this.#sender.lists!.isAutoBatch || (this.#isKnownAsApache(address) && !this.#isOverloaded)
+  takes(address: string, content: SendContent, entryBytes: number): boolean {
+    const { isAutoBatch, maxKeyedBytes } = this.#sender.lists!
+    const hasKey = turnKeysOf(content) !== undefined
+    if (entryBytes - content.bodyBytes > MAX_PROPERTIES_BYTES || 2 * entryBytes > this.maxBytes) return false
+    if (hasKey && 2 * content.bodyBytes >= maxKeyedBytes) return false
+    // Without lists, each send with a key would cost a round trip.
+    return isAutoBatch || (this.#knowsEnough(address, content) && (hasKey || !this.#isOverloaded))
   }
 
   /** What the lists of a new batch have to obey. */
@@ -91,39 +94,51 @@ export class ListSupport {
     return {
       maxBytes: this.maxBytes,
       addedProperties: addsThemItself ? NO_PROPERTIES : (this.#stored?.properties ?? NO_PROPERTIES),
-      separatesKeys: features?.copiesListHeader === undefined
+      separatesKeys: features?.isProxy !== false
     }
   }
 
   /** The gate at which a send has to wait before it leaves, if there is one. */
-  closedGate(address: string, { labels }: SendContent): Gate | undefined {
-    if (this.#firstGate === undefined || labels === undefined) return undefined
-    this.#endFirstWaitIfKnown(address)
-    if (this.#firstGate?.isOpen !== false) return undefined
-    if (this.#firstWait === undefined) this.#beginFirstWait(address)
-    return this.#firstGate
+  closedGate(address: string, content: SendContent): Gate | undefined {
+    const { instance, lists, settings } = this.#sender
+    if (content.labels === undefined || lists!.isAutoBatch) return undefined
+    const features = instance.features.latest(address)
+    if (features?.isOwn === true || this.#knowsEnough(address, content)) return undefined
+    let burst = this.#firstBursts.get(content.topic)
+    if (burst === undefined) this.#firstBursts.set(content.topic, (burst = new FirstBurst(address)))
+    const { isWaiting } = burst
+    const gate = burst.closedGate()
+    if (gate === undefined || isWaiting || features !== undefined) return gate
+    // After a failure the sends leave, and report what is wrong with the connection.
+    instance.features.learnMore(address, settings.producerGroup, settings.sendMsgTimeout).then(
+      () => this.#endIfKnown(burst),
+      () => burst.end()
+    )
+    return gate
   }
 
   /** A send leaves outside a list. */
-  noteSingle(): void {
-    if (this.#firstGate !== undefined) this.#firstSends++
+  noteSingle(topic: string): void {
+    const burst = this.#firstBursts.get(topic)
+    if (burst !== undefined) burst.sends++
   }
 
-  noteStored({ regionId, traceOn }: SendResult): void {
-    if (regionId === this.#stored?.regionId && traceOn === this.#stored.traceOn) return
-    const cluster = this.#sender.instance.routes.clusterOf(this.#brokerName)
-    const text =
-      encodeProperty(MessageConst.MSG_REGION, regionId) +
-      encodeProperty(MessageConst.TRACE_SWITCH, String(traceOn)) +
-      (cluster === undefined ? '' : encodeProperty(MessageConst.CLUSTER, cluster))
-    this.#stored = { regionId, traceOn, properties: Buffer.from(text) }
-    if (this.#firstWait !== undefined) this.#endFirstWaitIfKnown(this.#firstWait.address)
+  /** @param wasKeyless whether the message had no `keys`, and could have gone into a list */
+  noteStored(result: SendResult, wasKeyless: boolean): void {
+    const { topic } = result.messageQueue
+    if (wasKeyless) this.#takesKeyless.add(topic)
+    this.#noteProperties(result)
+    const burst = this.#firstBursts.get(topic)
+    if (burst === undefined) return
+    burst.hasStored = true
+    if (burst.isWaiting) this.#endIfKnown(burst)
   }
 
-  noteFailure(error: RocketMQError): void {
+  noteFailure(topic: string, error: RocketMQError): void {
     if (error instanceof BrokerError && dropsListResponses(error.remark)) this.#overloadedAtMs = timers.now()
     // The waiting sends may have to find another broker.
-    if (this.#firstWait !== undefined) this.#endFirstWait()
+    const burst = this.#firstBursts.get(topic)
+    if (burst?.isWaiting === true) burst.end()
   }
 
   /** The broker has refused a list of this size as a whole. */
@@ -132,35 +147,29 @@ export class ListSupport {
     this.#refused = { maxBytes, untilMs: timers.now() + REFUSAL_MEMORY_MS }
   }
 
+  #noteProperties({ regionId, traceOn }: SendResult): void {
+    if (regionId === this.#stored?.regionId && traceOn === this.#stored.traceOn) return
+    const cluster = this.#sender.instance.routes.clusterOf(this.#brokerName)
+    const text =
+      encodeProperty(MessageConst.MSG_REGION, regionId) +
+      encodeProperty(MessageConst.TRACE_SWITCH, String(traceOn)) +
+      (cluster === undefined ? '' : encodeProperty(MessageConst.CLUSTER, cluster))
+    this.#stored = { regionId, traceOn, properties: Buffer.from(text) }
+  }
+
   get #isOverloaded(): boolean {
     return this.#overloadedAtMs !== undefined && timers.now() - this.#overloadedAtMs < OVERLOAD_MEMORY_MS
   }
 
-  /** Whether enough is known to make its messages in a list the same as single ones. */
-  #isKnownAsApache(address: string): boolean {
+  /** Whether it is Apache's broker, and enough is known to make it treat a message in a list as it does a single one. */
+  #knowsEnough(address: string, content: SendContent): boolean {
     const features = this.#sender.instance.features.latest(address)
-    return this.#stored !== undefined && features !== undefined && features.isOwn !== true
+    if (this.#stored === undefined || features === undefined || features.isOwn === true) return false
+    return !isKeyless(content) || this.#takesKeyless.has(content.topic)
   }
 
-  #beginFirstWait(address: string): void {
-    const { instance, settings } = this.#sender
-    const endWait = (): void => this.#endFirstWait()
-    this.#firstWait = { address, timer: timers.setTimeout(endWait, MAX_FIRST_WAIT_MS).unref() }
-    if (instance.features.latest(address) !== undefined) return
-    // After a failure the sends leave, and report what is wrong with the connection.
-    instance.features
-      .learnMore(address, settings.producerGroup, settings.sendMsgTimeout)
-      .then(() => this.#endFirstWaitIfKnown(address), endWait)
-  }
-
-  #endFirstWaitIfKnown(address: string): void {
-    const isOwn = this.#sender.instance.features.latest(address)?.isOwn === true
-    if (isOwn || this.#isKnownAsApache(address)) this.#endFirstWait()
-  }
-
-  #endFirstWait(): void {
-    timers.clearTimeout(this.#firstWait?.timer)
-    this.#firstGate?.check()
-    this.#firstGate = this.#firstWait = undefined
+  #endIfKnown(burst: FirstBurst): void {
+    const features = this.#sender.instance.features.latest(burst.address)
+    if (features !== undefined && (features.isOwn === true || burst.hasStored)) burst.end()
   }
 }

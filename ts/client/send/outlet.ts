@@ -63,7 +63,7 @@ export class Outlet {
     const topic = this.#sender.table.wireTopic(mq.topic)
     const bytes = entryBytesAtMost(topic, content)
     const isListed = this.#isListed(terms.address, content, bytes)
-    if (!isListed) this.listSupport.noteSingle()
+    if (!isListed) this.listSupport.noteSingle(mq.topic)
     const batch = isListed ? this.#listsFor(terms, bytes) : this.#batchFor(mq, terms, bytes)
     if (mayMove) return batch.write(topic, mq, mayMove, content, 0, terms)
     const { sequence } = this.#sender.lines.of(mq)

@@ -23,8 +23,8 @@ import { transmit, wouldJoin } from './attempt.js'
 import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
 import { checkRoute, suggestsFailover } from './broker-faults.js'
-import { isLiteHalf, keyOf, msgIdOf, turnKeysOf } from './content.js'
-import { withCompressed, withoutCompression, withoutProperties } from './content.js'
+import { isKeyless, isLiteHalf, keyOf, msgIdOf, turnKeysOf } from './content.js'
+import { withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
 import { FailedAttempts } from './failed-attempts.js'
 import { noLiteTransactionsError, noTimersError } from './failure.js'
@@ -53,8 +53,8 @@ const MAX_TRANSIT_MS = 10_000
 const MAX_BULK_TRANSIT_MS = 40_000
 /** After a long outage the first send of a line is always about to time out. Its request must still find the broker. */
 const MIN_PROBE_MS = 1_000
-/** A send that has waited for its key for this share of its time gives up compression, so that it can go in a list. */
-const LATE_SHARE = 1 / 3
+/** A compressed send is overdue once it has waited for its key for this share of its timeout. */
+const OVERDUE_SHARE = 1 / 3
 
 /**
  * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any line.
@@ -230,7 +230,7 @@ export class Send implements LineSend, AbortListener {
     const missing = findMissing(this.#sender, this.#content, this.#place.mq, judgesRetry, () => this.#lookupMs)
     if (missing === undefined) {
       this.#lookup = undefined
-      if (this.#isLateForCompression) this.#content = withoutCompression(this.#content)
+      if (this.#becomesOverdue) this.#content = { ...this.#content, isOverdue: true }
       return this.#stage === 'route' || this.#isAdmitted()
     }
     // After a failed lookup it goes, to fail with that.
@@ -290,10 +290,12 @@ export class Send implements LineSend, AbortListener {
 
   /** Its time is over, but its request goes on for the other sends in it. */
   expire(): void {
-    if (this.isEnded) return
+    if (this.isEnded) return this.#uncount(false)
     const error = unansweredError(this.#attemptAddress, this.#deadline.timeoutMs)
     this.#record(error, 'unknown')
     this.#giveUp()
+    // Its key must not wait for as long as the other sends may.
+    this.#uncount(false)
   }
 
   /** Its attempt has failed, and no other could succeed. */
@@ -332,7 +334,7 @@ export class Send implements LineSend, AbortListener {
     if (sendStatus !== undefined) {
       const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, msgIdOf(this.#content))
       if (result instanceof ProtocolError) return this.onFailed(result)
-      this.#outlet.listSupport.noteStored(result)
+      this.#outlet.listSupport.noteStored(result, isKeyless(this.#content))
       return this.onStored(result, this.#content.bodyBytes)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
@@ -351,7 +353,7 @@ export class Send implements LineSend, AbortListener {
     if (faults !== undefined) {
       noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
-    this.#outlet.listSupport.noteFailure(error)
+    this.#outlet.listSupport.noteFailure(this.#content.topic, error)
     checkRoute(this.#sender, this.#content.topic, this.address, error)
     if (isOverRate(error) && this.#isPacedBy(error)) this.#quotas.refused(this.#content.topic)
     this.#attemptFailed(error, outcome)
@@ -371,10 +373,10 @@ export class Send implements LineSend, AbortListener {
   }
 
   /** Compressed bodies go one at a time, so on a long link a burst with one key would time out. */
-  get #isLateForCompression(): boolean {
-    const { compress, labels } = this.#content
-    if (!compress || labels === undefined || this.isBulk || this.isRepeated) return false
-    return this.#deadline.spentMs > this.#deadline.timeoutMs * LATE_SHARE && this.needsTurn
+  get #becomesOverdue(): boolean {
+    const { sysFlag, labels, isOverdue } = this.#content
+    if (sysFlag === 0 || labels === undefined || isOverdue === true) return false
+    return this.#deadline.totalMs > this.#deadline.timeoutMs * OVERDUE_SHARE && this.needsTurn
   }
 
   #wouldJoin(list: AutoList, content: SendContent): boolean {
@@ -523,6 +525,8 @@ export class Send implements LineSend, AbortListener {
     this.serial = this.#sender.nextSerial()
     this.#stall?.end()
     this.#place.mq = mq
+    // The addon compresses no body in a list.
+    if (this.#content.labels !== undefined && this.needsTurn) this.#compress()
     if (this.#sender.crowdsOutOthers(this.#place, this.#plan)) this.#turnAway()
     else this.#enter(mq)
   }
@@ -742,7 +746,8 @@ export class Send implements LineSend, AbortListener {
     // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
     const isStalled = this.#isStalled() && !this.#line!.hasAttemptInFlight
     // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
-    const delaysShutdown = this.#sender.isClosing && this.needsTurn
+    const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
+    const delaysShutdown = this.#sender.isClosing && this.needsTurn && silentMs >= this.#deadline.timeoutMs
     const keepsWaiting = this.isBulk ? this.#stage !== 'type' && !isStalled : onewayHasBroker && !delaysShutdown
     if (!keepsWaiting) return this.#onTimeout()
     this.#deadline.renew()

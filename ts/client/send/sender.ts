@@ -208,7 +208,7 @@ export class Sender {
     if (!batch && !this.isAutoBatched(content)) return true
     const broker = features.of(address)
     if (broker === undefined) return false
-    return batch ? broker.copiesListHeader !== true : !this.listHeaders.lacksQueueType(address, content.topic)
+    return batch ? !broker.copiesListHeader : !this.listHeaders.lacksQueueType(address, content.topic)
   }
 
   #observed(content: SendContent, plan: SendPlan, { mq }: Destination, address: string): SendContent {

@@ -1,6 +1,7 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
+import { isKeyless } from './content.js'
 import type { Binding } from './destination.js'
 import type { Send } from './send.js'
 import type { Followers, SendContent } from './types.js'
@@ -24,6 +25,7 @@ export class Slot implements Followers {
   hasDeduplicationId = false
   /** Whether it may go into an automatic list. */
   mayCombine = false
+  isKeyless = false
   /** The time of the whole send, and of this attempt. A request with lists may have more. */
   timeoutMs = 0
   requestMs = 0
@@ -52,6 +54,7 @@ export class Slot implements Followers {
     this.idCount = content.idCount
     this.msgIds = content.msgIds
     this.mayCombine = content.labels !== undefined
+    this.isKeyless = isKeyless(content)
     this.hasDeduplicationId = content.deduplicationIds !== undefined
   }
 

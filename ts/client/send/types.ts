@@ -66,6 +66,8 @@ export interface SendContent extends SendFields {
   readonly orderingKey: string | undefined
   /** The keys whose order it keeps, if that is not its own: those of a batch, or the argument of a hash selector. */
   readonly turnKeys?: string | readonly string[] | undefined
+  /** Set if its body is compressed, and it has waited so long for its key that it cannot wait for a turn of its own. */
+  readonly isOverdue?: true
   /** The priority that decides the queue, unless the caller or a key does. */
   readonly priority: number | undefined
 }

@@ -4,6 +4,8 @@ import { Gate } from './gate.js'
 /** What may be in flight before anything is known about the link. It takes a second at 1 Mbit/s. */
 export const FIRST_WINDOW_BYTES = 128 * 1024
 const MIN_BYTES = 32 * 1024
+/** A broker that refuses now and then must still get the small sends of several queues at once. */
+const MIN_BUSY_BYTES = 4 * 1024
 const MAX_BYTES = 32 * 1024 * 1024
 /** How long bytes may queue on the way. Apache's broker refuses a send that has waited twice as long. */
 const QUEUE_MS = 100
@@ -107,7 +109,7 @@ export class Window {
   #halve(): void {
     this.#onBusy?.()
     this.#halvedAt = this.#delivered
-    this.#brokerBytes = Math.max(1, this.bytes / 2)
+    this.#brokerBytes = Math.max(MIN_BUSY_BYTES, this.bytes / 2)
   }
 
   #fit(deliveredBytes: number, tookMs: number): void {

@@ -45,11 +45,9 @@ export function mayCombine(message: Message, args: SendArguments, { config, send
   if (lists === undefined || args.chooseFirst !== undefined || !backPressure.hasRoomInBatches) return false
   const { orderingKey, tags } = message
   const hasKey = (orderingKey ?? hashedKeyOf(args)) !== undefined
-  // A list is never compressed. Only a send that has waited long for its key gives up compression for one.
-  const maxBodyBytes = hasKey
-    ? lists.maxKeyedBytes / 2
-    : Math.min(config.compressMsgBodyOverHowmuch, lists.maxBytes / 2)
-  if (bodyBytesOf(message) >= maxBodyBytes) return false
+  // A large body is worth a list only if it would otherwise cost its key a round trip.
+  const maxBodyBytes = Math.min(config.compressMsgBodyOverHowmuch, lists.maxBytes / 2)
+  if (!hasKey && bodyBytesOf(message) >= maxBodyBytes) return false
   if (Math.max(tags?.length ?? 0, orderingKey?.length ?? 0) >= MAX_LABEL_LENGTH) return false
   // Brokers move only a single message from its chosen queue to that of its priority.
   if ((args.mq ?? args.selector) !== undefined && priorityOf(message) !== undefined) return false

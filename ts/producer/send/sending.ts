@@ -102,7 +102,7 @@ export class Sending<Body> {
     // A hook sees the very bytes that are sent, so text is encoded now.
     if (hooks.any) void message.body
     let content = contentOfMessage(message, topic, config, isCombined)
-    if (hashedKey !== undefined) content = { ...content, turnKeys: content.orderingKey ?? hashedKey }
+    if (hashedKey !== undefined) content = { ...content, turnKeys: hashedKey }
     checkMessageContent(message, content.bodyBytes, config.maxMessageSize)
     if (content.deduplicationIds !== undefined) checkMayHaveId(message)
     if (mode === 'oneway' && content.deduplicationIds !== undefined) {

@@ -23,6 +23,7 @@ import type { OneMessage, Sendable } from '../send/content.js'
 import { toMessage } from '../send/content.js'
 import type { PendingCheck } from './checks.js'
 import { TransactionChecks } from './checks.js'
+import { OrderedCommits } from './ordered-commits.js'
 import type { TransactionProducerConfig, TransactionProducerOptions } from './options.js'
 import { TRANSACTION_OPTIONS, TRANSACTION_PRODUCER_OPTIONS } from './options.js'
 import type {
@@ -75,6 +76,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   readonly #config: TransactionProducerConfig
   readonly #listener: TransactionListener
   readonly #running = new Set<Promise<unknown>>()
+  readonly #commits = new OrderedCommits()
   readonly #announced = new Set<string>()
   #hasWarnedOfNoResult = false
   #context: ProducerContext | undefined
@@ -201,7 +203,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     half.transactionId = sent.msgId
     const { state, error } = await this.#execute(half, sent, execute, arg)
     try {
-      this.#endTransaction(context, half, sent, state, error)
+      const committing = this.#endTransaction(context, half, sent, state, error)
+      if (committing !== undefined) await committing
     } catch (failure) {
       context.instance.report(toError(failure), `ending the transaction ${sent.transactionId} with ${state}`)
     }
@@ -233,14 +236,14 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     warnOfMistake(this.#config.logger, { topic }, warning)
   }
 
-  /** `impl/producer/DefaultMQProducerImpl.java#endTransaction`. */
+  /** `impl/producer/DefaultMQProducerImpl.java#endTransaction`. Returns a promise if the commit has a response. */
   #endTransaction(
     context: ProducerContext,
     half: Message,
     sent: SendResult,
     state: LocalTransactionState,
     error: Error | undefined
-  ): void {
+  ): Promise<void> | undefined {
     const { instance, config, table } = context
     const brokerName = table.brokerNameOf(sent.messageQueue)
     const address = instance.routes.masterAddress(brokerName)
@@ -259,7 +262,12 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     }
     const remark = error === undefined ? undefined : `executeLocalTransactionBranch exception: ${String(error)}`
     runEndHooks(context, address, header, half, state)
+    const key = state === LocalTransactionState.COMMIT_MESSAGE ? half.orderingKey : undefined
+    if (key !== undefined && this.#commits.isNeededAt(instance, address)) {
+      return this.#commits.commit(instance, address, key, header, config.sendMsgTimeout)
+    }
     instance.brokerApi.endTransaction(address, header, remark)
+    return undefined
   }
 
   /**
