@@ -102,8 +102,9 @@ export function isCommitIgnored(remark: string | undefined): boolean {
 }
 
 /**
- * Whether Apache's proxy has refused a pop, which it reads as a pull (`proxy/remoting/activity/PullMessageActivity.java`).
- * A JVM may leave out the text of the `NullPointerException`, but the proxy adds its region to every response.
+ * Whether Apache's proxy has refused a pop, which it reads as a pull
+ * (`proxy/remoting/activity/PullMessageActivity.java`). A JVM may leave out the text of the `NullPointerException`, but
+ * the proxy adds its region to every response.
  */
 export function isPopReadAsPull({ responseCode, remark, fields }: Omit<Refusal, 'requestCode'>): boolean {
   if (responseCode !== SYSTEM_ERROR) return false

@@ -171,7 +171,8 @@ export class HeartbeatService {
       const response = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
       this.#context.features.note(address, response.features)
       if (!wasForeign && isForeign(address)) {
-        // The broker is older than its name server. It keeps the language that it could not read until the client leaves.
+        // The broker is older than its name server. It keeps the language that it could not read until the client
+        // leaves.
         await this.#unregister(address)
         return await this.#to(address)
       }

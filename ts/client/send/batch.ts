@@ -265,7 +265,10 @@ export class Batch implements RequestWaiter, AbortListener {
     this.#endOneways()
   }
 
-  /** Gives entries to the connection. Returns the token of their requests, or undefined if the waiter is told of a failure. */
+  /**
+   * Gives entries to the connection. Returns the token of their requests, or undefined if the waiter is told of a
+   * failure.
+   */
   submitEntries(entries: Buffer, leftMs: number, waiter: RequestWaiter): number | undefined {
     const { instance } = this.#sender
     const to = instance.sendAddress(this.address)

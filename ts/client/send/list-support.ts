@@ -23,7 +23,8 @@ export interface ListRules {
   readonly maxBytes: number
   /**
    * The encoded properties that Apache's broker adds to a single message, but since 5.3.4 not to those of a list
-   * (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, consumers write no trace.
+   * (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, consumers write no
+   * trace.
    */
   readonly addedProperties: Buffer
   /**
@@ -39,7 +40,9 @@ export function isListRefusal(error: unknown): boolean {
   return error instanceof RocketMQError && isListRefusal(error.cause)
 }
 
-/** Apache's proxy of 5.2.0 misreads the header of a list, so it finds the wrong type or takes its client for too old. */
+/**
+ * Apache's proxy of 5.2.0 misreads the header of a list, so it finds the wrong type or takes its client for too old.
+ */
 function takesNoLists({ responseCode, requestCode, refusalCause }: BrokerError): boolean {
   if (requestCode !== RequestCode.SEND_BATCH_MESSAGE) return false
   if (responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return true
@@ -161,7 +164,9 @@ export class ListSupport {
     return this.#overloadedAtMs !== undefined && timers.now() - this.#overloadedAtMs < OVERLOAD_MEMORY_MS
   }
 
-  /** Whether it is Apache's broker, and enough is known to make it treat a message in a list as it does a single one. */
+  /**
+   * Whether it is Apache's broker, and enough is known to make it treat a message in a list as it does a single one.
+   */
   #knowsEnough(address: string, content: SendContent): boolean {
     const features = this.#sender.instance.features.latest(address)
     if (this.#stored === undefined || features === undefined || features.isOwn === true) return false

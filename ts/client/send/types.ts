@@ -29,8 +29,8 @@ export interface SendSettings {
 /** How a producer combines sends into Apache's lists. */
 export interface ListSettings {
   /**
-   * Whether `autoBatch` is true. Its lists may linger, and are Java's batches, which a topic with queues of type BatchCQ
-   * stores as one message. Without it, a broker stores the messages of a list as it does single ones.
+   * Whether `autoBatch` is true. Its lists may linger, and are Java's batches, which a topic with queues of type
+   * BatchCQ stores as one message. Without it, a broker stores the messages of a list as it does single ones.
    */
   readonly isAutoBatch: boolean
   /** Whether a list takes the sends for any queue of its broker. Otherwise each send keeps the queue of its turn. */

@@ -181,7 +181,9 @@ export class PopReceiver implements Popping {
     for (const source of sources) if (source.isHeld) this.#request(source, 0, 0, this.#sink.demand())
   }
 
-  /** Hands back the messages that arrived before this time and that the application has not got, unless they are kept. */
+  /**
+   * Hands back the messages that arrived before this time and that the application has not got, unless they are kept.
+   */
   releaseWaiting(beforeMs: number): void {
     const stale = this.#compressed.filter(
       ({ source, arrivedMs }) => arrivedMs < beforeMs && !this.#keeps(source.subscription.topic, source.brokerName)
