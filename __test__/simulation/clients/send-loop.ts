@@ -113,7 +113,9 @@ export class SendLoop {
     for (const message of messages) {
       message.mayBeRepeatedOn = unsure.filter(name => masters.looksLikeApache(name))
       const isInDoubt = message.failure !== undefined && !message.isReportedUnstored
-      message.mayBeLate = oneway.includes(message) ? unsure.includes(home) : isInDoubt && masters.looksLikeApache(home)
+      // A one-way send has no number by which our broker could refuse the late send before it.
+      const isUnchecked = masters.looksLikeApache(home) || this.way === 'oneway'
+      message.mayBeLate = oneway.includes(message) ? unsure.includes(home) : isInDoubt && isUnchecked
     }
   }
 
