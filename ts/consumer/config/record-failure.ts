@@ -43,14 +43,18 @@ export function failureOf(
 ): MessageFailure | undefined {
   if (error === undefined || recordFailure === false) return undefined
   try {
+    const original = error.message
     const reason = recordFailure === true ? reasonOf(error) : recordFailure(error, message)
     if (reason === undefined) return undefined
     if (typeof reason?.name !== 'string' || typeof reason.message !== 'string') {
       throw new ConfigError(`option recordFailure must return { name, message } or undefined, not ${quoted(reason)}`)
     }
     // A redactor may return the error itself, whose stack repeats a message that it has changed.
-    const stack = !isError(reason) && typeof reason.stack === 'string' && hasRoomForStack(message) ? reason.stack : ''
+    const given = !isError(reason) && typeof reason.stack === 'string' && hasRoomForStack(message) ? reason.stack : ''
     const { name, message: text } = reason
+    // So does the stack in a copy of the error.
+    const revealsOriginal = given.includes(`: ${original}`) && !text.includes(original)
+    const stack = revealsOriginal ? framesOf({ stack: given, message: original }) : given
     return { name, message: text, ...(stack !== '' && { stack }), timestamp: Date.now(), clientId: instance.clientId }
   } catch (thrown) {
     report(toError(thrown), 'recording the reason for a failure')
@@ -68,7 +72,7 @@ function reasonOf(error: Error): ReturnType<FailureRedactor> {
   return { name: String(error.name), message: withCauses(error), stack: parts.join('\n').trim() }
 }
 
-function framesOf(error: Error): string {
+function framesOf(error: Pick<Error, 'stack' | 'message'>): string {
   try {
     const { stack = '', message } = error
     // It begins with the message, which may quote another stack. A handler may have changed the message since.

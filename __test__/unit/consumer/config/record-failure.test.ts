@@ -51,6 +51,18 @@ describe('the stack of a failure', () => {
     assert.equal(stored(Object.defineProperty(new Error('why'), 'stack', { get: assert.fail })).message, 'why')
   })
 
+  it('loses its first line if a redactor has copied it and masked the message', () => {
+    const error = withFrames(new Error('card 4111'), 'here (a.js:1:1)')
+    assert.equal(
+      stackOf(error, ({ name, stack }) => ({ name, message: 'card ****', stack: stack! })),
+      'at here (a.js:1:1)'
+    )
+    assert.equal(
+      stackOf(error, ({ name, message, stack }) => ({ name, message, stack: stack! })),
+      error.stack
+    )
+  })
+
   it('is stored with a redactor only if that chooses one', () => {
     const error = withFrames(new Error('secret'), 'here (a.js:1:1)')
     assert.equal(
