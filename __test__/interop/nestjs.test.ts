@@ -5,11 +5,13 @@ import { EventPattern, MessagePattern, RpcException } from '@nestjs/microservice
 import { lastValueFrom, range, throwError } from 'rxjs'
 import { Admin, NonRetryableError } from '../../ts/index.js'
 import { RocketMQClient } from '../../ts/nestjs/nestjs.js'
-import '../support/background-errors.js'
+import { LISTENER_FAILURE, allowInFile } from '../support/background-errors.js'
 import { allOf, controller, createService } from '../support/clients/nest.js'
 import { storedIn } from '../support/clients/stored.js'
 import { until } from '../support/until.js'
 import { type SharedServer, sharedApache } from './helpers/shared-apache.js'
+
+allowInFile(LISTENER_FAILURE, /^NonRetryableError: the message listener/)
 
 describe("NestJS on Apache's broker", () => {
   const attempts: number[] = []

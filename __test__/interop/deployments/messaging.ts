@@ -67,8 +67,10 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
       ...(await Promise.all(messages.slice(3).map(message => producer.send(message))))
     ]
     await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+    // Sends with different keys have no order among each other.
+    const received = (await consumer.untilReceived(6)).toSorted((one, other) => one.body.compare(other.body))
     assert.deepEqual(
-      (await consumer.untilReceived(6)).map(each => [each.msgId, each.keys, each.getProperty('__SHARDINGKEY')]),
+      received.map(each => [each.msgId, each.keys, each.getProperty('__SHARDINGKEY')]),
       messages.map(({ body }, index) => [results[index]!.msgId, body, body])
     )
   })
@@ -94,7 +96,8 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
   it('delivers compressed bodies that have waited so long for their key that they share a batch', async () => {
     const { at, topic, sending, consuming } = await prepare('Overdue', 'FIFO')
     await using producer = await startProducer(at, sending)
-    const bodies = numbered('m', 20).map(name => name.padEnd(8_000, '.'))
+    // Only a few, because a proxy that takes no batches gets them one at a time.
+    const bodies = numbered('m', 5).map(name => name.padEnd(8_000, '.'))
     const send = (body: string) => producer.send({ topic, body, orderingKey: 'k' }, 6_000)
     await send(bodies[0]!)
     const sends = bodies.slice(1).map(send)
