@@ -131,8 +131,10 @@ describe('concurrent sends', () => {
 
   it('go by themselves without keys, until their topic has taken such a message', async () => {
     const { remoting, producer } = await newProducer()
-    const isRefused = (send: FakeSend): boolean => !send.template.batch && !send.fields.properties.includes('KEYS')
-    remoting.onSend = send => (isRefused(send) ? refused(send, 13, 'Required message key is missing') : stored(send))
+    remoting.onSend = send => {
+      if (send.template.batch || send.fields.properties.includes('KEYS')) stored(send)
+      else refused(send, 13, 'Required message key is missing')
+    }
     await producer.send({ topic: 'T', body: 'b', keys: 'k' })
     await settle()
     const sends = ['k', undefined, 'l'].map(keys => producer.send({ topic: 'T', body: 'b', keys }))
