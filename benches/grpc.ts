@@ -1,4 +1,5 @@
 /** Apache's gRPC SDK for Java against our broker, and against Apache's broker behind its proxy. */
+import { ApacheProxy } from '../__test__/interop/helpers/apache-proxy.js'
 import { ApacheBroker, ApacheNameServer } from '../__test__/interop/helpers/apache-server.js'
 import { javaSdkClassPath } from '../__test__/interop/helpers/sdks.js'
 import { LineProcess } from '../__test__/support/line-process.js'
@@ -7,7 +8,6 @@ import { freePort } from '../__test__/support/ports.js'
 import { NativeServer } from '../__test__/support/servers/native-server.js'
 import { until } from '../__test__/support/until.js'
 import { Admin } from '../ts/index.js'
-import { GrpcProxy } from './e2e/grpc-proxy.js'
 import { cpuSecondsOfAll, memoryOf } from './e2e/process-usage.js'
 import { APACHE_BROKER_HEAP } from './e2e/servers.js'
 import { roundsOption, secondsOption, warmupOption } from './runner/options.js'
@@ -72,10 +72,10 @@ async function startApaches(owned: AsyncDisposable[]): Promise<Server> {
     benchmark: true
   })
   owned.push(broker)
-  const proxy = await GrpcProxy.start(nameServer.address)
+  const proxy = await ApacheProxy.start({ nameServerAddress: nameServer.address, benchmark: true })
   owned.push(proxy)
-  const pids = [nameServer.process.pid, broker.process.pid, proxy.pid]
-  return { nameServer: nameServer.address, endpoints: proxy.address, pids }
+  const pids = [nameServer.process.pid, broker.process.pid, proxy.process.pid]
+  return { nameServer: nameServer.address, endpoints: proxy.grpcAddress, pids }
 }
 
 async function compareServers(run: Run): Promise<void> {

@@ -1,16 +1,16 @@
 /** An SDK that speaks gRPC to Apache's proxy, which pops from our broker. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { GrpcProxy } from '../../benches/e2e/grpc-proxy.js'
 import { Admin } from '../../ts/index.js'
 import { NativeServer } from '../support/servers/native-server.js'
 import { until } from '../support/until.js'
+import { ApacheProxy } from './helpers/apache-proxy.js'
 import { Sdk } from './helpers/sdks.js'
 
 describe("Apache's proxy in front of our broker", { concurrency: true }, () => {
   let server: NativeServer
   let admin: Admin
-  let proxy: GrpcProxy
+  let proxy: ApacheProxy
   let sdk: Sdk
   const on = (topic: string) => ({ endpoints: proxy.address, topic, group: `of${topic}` })
 
@@ -22,7 +22,7 @@ describe("Apache's proxy in front of our broker", { concurrency: true }, () => {
     await admin.groups.create('ofNormal', { retryMaxTimes: 1 })
     await admin.topics.create('Fifo', { attributes: { 'message.type': 'FIFO' } })
     await admin.groups.create('ofFifo', { consumeMessageOrderly: true, retryMaxTimes: 0 })
-    proxy = await GrpcProxy.start(server.nameServer)
+    proxy = await ApacheProxy.start({ nameServerAddress: server.nameServer })
     sdk = await Sdk.start('Node.js')
     // The proxy's first request is slow.
     await until('the SDK connects', () => sdk.producer(on('Normal')))

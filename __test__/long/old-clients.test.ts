@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { ACCESS_DENIED, OUTAGE, allowInFile } from '../support/background-errors.js'
-import { GrpcProxy } from '../../benches/e2e/grpc-proxy.js'
 import { Admin, startCluster, startServer } from '../../ts/index.js'
+import { ApacheProxy } from '../interop/helpers/apache-proxy.js'
 import { PEER_JVM_FLAGS, ownClassPath } from '../interop/helpers/java-peer.js'
 import { Sdk } from '../interop/helpers/sdks.js'
 import { TemporaryDirectory } from '../support/owned.js'
@@ -95,12 +95,15 @@ it("Apache's proxy checks signatures with the users of our broker", async () => 
     topics: { Orders: {} },
     users: { shopapp: { password: SHOP.secretKey, policies: [{ resource: 'Topic:Orders', actions: ['Pub'] }] } }
   })
-  await using proxy = await GrpcProxy.start(server.nameServerAddress, {
-    enableAclRpcHookForClusterMode: true,
-    authenticationEnabled: true,
-    authenticationProvider: 'org.apache.rocketmq.auth.authentication.provider.DefaultAuthenticationProvider',
-    authenticationMetadataProvider: 'org.apache.rocketmq.proxy.auth.ProxyAuthenticationMetadataProvider',
-    innerClientAuthenticationCredentials: inner
+  await using proxy = await ApacheProxy.start({
+    nameServerAddress: server.nameServerAddress,
+    settings: {
+      enableAclRpcHookForClusterMode: true,
+      authenticationEnabled: true,
+      authenticationProvider: 'org.apache.rocketmq.auth.authentication.provider.DefaultAuthenticationProvider',
+      authenticationMetadataProvider: 'org.apache.rocketmq.proxy.auth.ProxyAuthenticationMetadataProvider',
+      innerClientAuthenticationCredentials: inner
+    }
   })
   await using sdk = await Sdk.start('Java')
   const on = { endpoints: proxy.address, topic: 'Orders' }

@@ -1,11 +1,12 @@
 /** The load clients as the driver sees them. */
 import { join } from 'node:path'
+import { ApacheProxy } from '../../__test__/interop/helpers/apache-proxy.js'
 import { peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
 import { LineProcess } from '../../__test__/support/line-process.js'
 import { TemporaryDirectory } from '../../__test__/support/owned.js'
 import { repositoryRoot } from '../../__test__/support/repository.js'
 import type { ReceiveRequest, Received } from './drain/ways.js'
-import { GrpcProxy, nodejsClient } from './grpc-proxy.js'
+import { nodejsClient } from './nodejs-client.js'
 import type { SendMeasure } from './measures.js'
 import type { RowRequest } from './real/messages.js'
 import type { Saturation } from './real/saturate.js'
@@ -77,7 +78,7 @@ export class Load implements AsyncDisposable {
   private constructor(
     private readonly process: LineProcess,
     private readonly home?: TemporaryDirectory,
-    private readonly proxy?: GrpcProxy
+    private readonly proxy?: ApacheProxy
   ) {}
 
   /** Starts a load client. @param keys access key and secret key: it signs its sends and uses TLS */
@@ -119,8 +120,8 @@ export class Load implements AsyncDisposable {
   /** Apache's client for Node.js: nodejs-load-client.ts. It only sends. */
   private static async nodejs(nameServer: string, topic: string, bodyBytes: number): Promise<Load> {
     const packageDirectory = await nodejsClient()
-    const proxy = await GrpcProxy.start(nameServer)
-    return new Load(Load.grpc(packageDirectory, proxy.address, topic, bodyBytes).process, undefined, proxy)
+    const proxy = await ApacheProxy.start({ nameServerAddress: nameServer, benchmark: true })
+    return new Load(Load.grpc(packageDirectory, proxy.grpcAddress, topic, bodyBytes).process, undefined, proxy)
   }
 
   /** The same client for a gRPC server that runs already. */
@@ -160,7 +161,7 @@ export class Load implements AsyncDisposable {
 
   /** The ids of its processes: the client, and the proxy if there is one. */
   get pids(): number[] {
-    return this.proxy === undefined ? [this.process.pid] : [this.process.pid, this.proxy.pid]
+    return this.proxy === undefined ? [this.process.pid] : [this.process.pid, this.proxy.process.pid]
   }
 
   /** Sends for so many seconds. */

@@ -9,8 +9,8 @@ import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
-import { ApacheBroker, ApacheNameServer, ApacheProxy } from '../helpers/apache-server.js'
-import { proxyClassPath } from '../helpers/java-peer.js'
+import { ApacheProxy } from '../helpers/apache-proxy.js'
+import { ApacheBroker, ApacheNameServer } from '../helpers/apache-server.js'
 import { tlsFlags } from '../helpers/secured-flags.js'
 import { itRefusesPop, itRunsJobs } from './jobs.js'
 import {
@@ -60,7 +60,6 @@ describe('an Apache 5.5 cluster', () => {
     })
     proxy = await ApacheProxy.start({
       nameServerAddress: nameServer.address,
-      classPath: await proxyClassPath(),
       settings: { enableAclRpcHookForClusterMode: true, innerClientAuthenticationCredentials: JSON.stringify(ROOT) }
     })
     admin = new Admin({ ...PATIENT, namesrvAddr: nameServer.address, credentials: ROOT })

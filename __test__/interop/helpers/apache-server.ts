@@ -1,5 +1,5 @@
-/** The real Apache name server, broker and proxy, as child processes on loopback. */
-import { mkdirSync, writeFileSync } from 'node:fs'
+/** The real Apache name server and broker, as child processes on loopback. */
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
 import { answers, brokerRegistered } from '../../support/clients/raw-command.js'
@@ -154,59 +154,6 @@ export class ApacheBroker implements ServerProcess {
   /** Stops it in order: the store is flushed, its abort file removed. */
   async stop(): Promise<void> {
     await this.process.stop()
-  }
-
-  /** Kills it. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.process.kill()
-    this.home[Symbol.dispose]()
-  }
-}
-
-/** How Apache's proxy is started. */
-export interface ApacheProxyOptions {
-  readonly nameServerAddress: string
-  /** Has `RemotingProxy` and the jars of a release. */
-  readonly classPath: string
-  /** Further entries of proxy.json. */
-  readonly settings?: object
-}
-
-/** The remoting port of Apache's proxy in a process of its own. */
-export class ApacheProxy implements ServerProcess {
-  private constructor(
-    readonly port: number,
-    readonly process: OwnedProcess,
-    private readonly home: TemporaryDirectory
-  ) {}
-
-  /** `host:port`, which clients take as their name server. */
-  get address(): string {
-    return `127.0.0.1:${this.port}`
-  }
-
-  /** Starts it on a free port and resolves once it listens. */
-  static async start({ nameServerAddress, classPath, settings }: ApacheProxyOptions): Promise<ApacheProxy> {
-    const home = new TemporaryDirectory()
-    const port = await freePort()
-    const config = join(home.path, 'proxy.json')
-    writeFileSync(
-      config,
-      JSON.stringify({
-        namesrvAddr: nameServerAddress,
-        rocketMQClusterName: 'DefaultCluster',
-        localServeAddr: '127.0.0.1',
-        remotingListenPort: port,
-        transactionHeartbeatPeriodSecond: 1,
-        topicRouteServiceCacheRefreshSeconds: 1,
-        ...settings
-      })
-    )
-    const paths = [`-Duser.home=${home.path}`, `-Dcom.rocketmq.proxy.configPath=${config}`, '-cp', classPath]
-    const java = new OwnedProcess('java', [...paths, ...SMALL_HEAP, ...PEER_JVM_FLAGS, 'PeerServer', 'RemotingProxy'], {
-      env: { ...process.env, ROCKETMQ_HOME: home.path }
-    })
-    return untilReady(new ApacheProxy(port, java, home), async () => java.output.includes('the proxy listens'))
   }
 
   /** Kills it. */

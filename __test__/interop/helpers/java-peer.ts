@@ -120,12 +120,12 @@ export function version53ClassPath(): Promise<string> {
   return serversClassPath('peer-5.3')
 }
 
-/** The class path for the name server and the `RemotingProxy` of 5.2.0. Only the test that needs it fetches it. */
+/** The class path for the name server and the `LoopbackProxy` of 5.2.0. Only the test that needs it fetches it. */
 export async function version52ClassPath(): Promise<string> {
   return [await programs(), await ownClassPath(join(interop, 'peer-5.2'))].join(delimiter)
 }
 
-/** The class path for `RemotingProxy`. */
+/** The class path for `LoopbackProxy`. */
 export async function proxyClassPath(): Promise<string> {
   return [await programs(), await ownClassPath(join(interop, 'peer-proxy'))].join(delimiter)
 }

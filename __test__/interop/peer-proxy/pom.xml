@@ -1,5 +1,5 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
-  <!-- Apache's proxy, for the interop tests. -->
+  <!-- Apache's proxy, for the interop tests and the benchmarks. -->
   <modelVersion>4.0.0</modelVersion>
   <groupId>rocketmq-native</groupId>
   <artifactId>interop-peer-proxy</artifactId>

@@ -1,10 +1,11 @@
 /** The clients for Node.js that `real` does not have, each with its server. */
+import { ApacheProxy } from '../../../__test__/interop/helpers/apache-proxy.js'
 import { peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
 import { freePort } from '../../../__test__/support/ports.js'
 import { installPackages } from '../../install-packages.js'
 import { natsServer, nodeOfAtLeast } from '../../install-programs.js'
 import { startJetStreamServer } from '../../workloads/systems.js'
-import { GrpcProxy, NODEJS_CLIENT, nodejsClient } from '../grpc-proxy.js'
+import { NODEJS_CLIENT, nodejsClient } from '../nodejs-client.js'
 import { Load } from '../load.js'
 import { installLibrdkafka } from '../production/librdkafka.js'
 import { installKafka, startKafka } from '../real/kafka.js'
@@ -16,8 +17,8 @@ import { type BenchServer, createTopic, startApache, startNative, untilRouted } 
 export const NATS_CLIENT: [string, string] = ['@nats-io/jetstream@3.4.0', '@nats-io/transport-node@3.4.0']
 
 /** The client is too slow to fill a disk, so nothing is freed. */
-function withGrpcClient(directory: string, server: BenchServer, endpoints: string, proxy?: GrpcProxy): Server {
-  const pids = proxy === undefined ? server.pids : [...server.pids, proxy.pid]
+function withGrpcClient(directory: string, server: BenchServer, endpoints: string, proxy?: ApacheProxy): Server {
+  const pids = proxy === undefined ? server.pids : [...server.pids, proxy.process.pid]
   return {
     pids,
     pausedPids: pids,
@@ -38,8 +39,8 @@ export async function installGrpcOnApache(): Promise<Installed> {
   async function start(): Promise<Server> {
     const server = await startApache()
     await createTopic(server, REAL_TOPIC)
-    const proxy = await GrpcProxy.start(`127.0.0.1:${server.nameServerPort}`)
-    return withGrpcClient(directory, server, proxy.address, proxy)
+    const proxy = await ApacheProxy.start({ nameServerAddress: `127.0.0.1:${server.nameServerPort}`, benchmark: true })
+    return withGrpcClient(directory, server, proxy.grpcAddress, proxy)
   }
   return { versions: `${APACHE}, ${NODEJS_CLIENT} on ${NODE}`, kind: 'jvm', has: everyRow, start }
 }
