@@ -17,6 +17,7 @@ import { links } from './links/scenario.js'
 import { lite } from './lite/scenario.js'
 import { micro } from './micro/scenario.js'
 import { pop } from './pop/scenario.js'
+import { proxyJobs } from './proxy-jobs/scenario.js'
 import { quotas } from './quotas.js'
 import { replication } from './replication.js'
 import { retention } from './retention.js'
@@ -40,6 +41,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   sustained,
   workloads,
   pop,
+  'proxy-jobs': proxyJobs,
   grpc,
   features,
   'store-engine': storeEngine,

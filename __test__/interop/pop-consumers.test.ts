@@ -14,6 +14,6 @@ describe("on Apache's broker", { concurrency: true }, () => {
   })
   const server = () => ({ nameServerAddress: names.address })
 
-  describe('POP consumers', { concurrency: true }, () => popConsumers(server, false))
+  describe('POP consumers', { concurrency: true }, () => popConsumers(server, 'apache'))
   describe('the reasons for failures', { concurrency: true }, () => failureReasons(server, false))
 })

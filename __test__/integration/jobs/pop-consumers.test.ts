@@ -15,7 +15,7 @@ describe('on our broker', { concurrency: true }, () => {
   })
   after(() => server[Symbol.asyncDispose]())
 
-  describe('POP consumers', { concurrency: true }, () => popConsumers(() => server, true))
+  describe('POP consumers', { concurrency: true }, () => popConsumers(() => server, 'ours'))
   describe('the reasons for failures', { concurrency: true }, () => failureReasons(() => server, true))
 })
 

@@ -14,8 +14,8 @@ export interface ApacheProxyOptions {
   readonly nameServerAddress: string
   /** Has `LoopbackProxy` and the jars of a release; those of the peer by default. */
   readonly classPath?: string
-  /** Whether it accepts only TLS, with the certificate of __test__/fixtures/tls. By default it accepts only plain TCP. */
-  readonly tls?: boolean
+  /** Whether it accepts only TLS. By default it accepts plain TCP too. Its certificate is that of __test__/fixtures/tls. */
+  readonly requiresTls?: boolean
   /** Keeps Apache's default cache times, which tests shorten, and gives the JVM a large heap and its optimizer. */
   readonly benchmark?: boolean
   /** Further entries of proxy.json. */
@@ -31,7 +31,11 @@ const QUICK_REFRESH = {
   subscriptionGroupConfigCacheRefreshSeconds: 1
 }
 
-const TLS = { tlsTestModeEnable: false, tlsCertPath: tlsFixture('server.pem'), tlsKeyPath: tlsFixture('server.key') }
+const CERTIFICATE = {
+  tlsTestModeEnable: false,
+  tlsCertPath: tlsFixture('server.pem'),
+  tlsKeyPath: tlsFixture('server.key')
+}
 
 /** The settings with which the proxy checks signatures and permissions. It reads them from the brokers, as `admin`. */
 export function checkingUsers(admin: SessionCredentialsInit): object {
@@ -52,7 +56,7 @@ export class ApacheProxy implements ServerProcess {
   private constructor(
     readonly port: number,
     private readonly javaArguments: readonly string[],
-    readonly home: TemporaryDirectory
+    private readonly home: TemporaryDirectory
   ) {
     this.#process = this.#launch()
   }
@@ -88,14 +92,14 @@ export class ApacheProxy implements ServerProcess {
         // Routes would otherwise send Apache's SDKs to the gRPC server's own port.
         useEndpointPortFromRequest: true,
         ...(options.benchmark ? {} : QUICK_REFRESH),
-        ...(options.tls ? TLS : {}),
+        ...CERTIFICATE,
         ...options.settings
       })
     )
     const javaArguments = [
       ...(options.benchmark ? BENCHMARK_HEAP : SMALL_HEAP),
       ...PEER_JVM_FLAGS,
-      `-Dtls.server.mode=${options.tls ? 'enforcing' : 'disabled'}`,
+      `-Dtls.server.mode=${options.requiresTls ? 'enforcing' : 'permissive'}`,
       `-Duser.home=${home.path}`,
       `-Dcom.rocketmq.proxy.configPath=${config}`,
       '-cp',

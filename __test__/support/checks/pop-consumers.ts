@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, it } from 'node:test'
-import type { MessageExt, Producer, PushConsumerOptions, Server, SimpleConsumerOptions } from '../../../ts/index.js'
+import type { MessageExt, Producer, PushConsumerOptions, SimpleConsumerOptions } from '../../../ts/index.js'
 import { Admin, NonRetryableError, PushConsumer, SimpleConsumer, jsonSerializer } from '../../../ts/index.js'
+import { wrapNamespace } from '../../../ts/client/namespace.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { DELIVERY_LIMIT, LISTENER_FAILURE, UNREADABLE_BODY, allow } from '../background-errors.js'
 import { until } from '../until.js'
@@ -20,25 +21,53 @@ async function receive(consumer: SimpleConsumer, count: number, invisibleTimeMs?
   return messages
 }
 
-/** POP consumers, on our broker and on Apache's. Each group has its topic's name. */
-export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, isOurs: boolean): void {
+/** Apache's proxy refuses a receive with less. */
+const PROXY_MIN_INVISIBLE_MS = 10_000
+
+/** How a client reaches its servers. */
+export type Access = Pick<
+  SimpleConsumerOptions,
+  'namesrvAddr' | 'credentials' | 'tls' | 'namespace' | 'mqClientApiTimeout'
+>
+
+/** Where the checks run. */
+export interface PopServer {
+  readonly nameServerAddress: string
+  /** For the producer and the `Admin` that prepare and inspect each check. */
+  readonly setupAccess?: Access
+  /** For the consumers, such as the address of a proxy. The producer uses their namespace too. */
+  readonly consumerAccess?: Access
+}
+
+/** POP consumers, on our broker, on Apache's, and behind Apache's proxy. Each group has its topic's name. */
+export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 'proxy'): void {
+  const isOurs = kind === 'ours'
+  const namespace = () => server().consumerAccess?.namespace
+  /** An `Admin` takes names with their namespace. */
+  const fullName = (name: string) => wrapNamespace(namespace(), name)
   let producer: Producer
   let admin: Admin
   before(async () => {
-    producer = await startProducer(server(), { sendMsgTimeout: LONG_MS })
-    admin = new Admin({ namesrvAddr: server().nameServerAddress, mqClientApiTimeout: LONG_MS })
+    producer = await startProducer(server(), {
+      ...server().setupAccess,
+      namespace: namespace(),
+      sendMsgTimeout: LONG_MS
+    })
+    admin = new Admin({ namesrvAddr: server().nameServerAddress, mqClientApiTimeout: LONG_MS, ...server().setupAccess })
     await admin.start()
   })
   after(() => Promise.all([producer.shutdown(), admin.shutdown()]))
 
   const onRetry = (reason: string) => (isOurs ? reason : undefined)
+  const invisibleFor = (ms: number) => (kind === 'proxy' ? Math.max(ms, PROXY_MIN_INVISIBLE_MS) : ms)
   const common = (consumerGroup: string) =>
     ({
       namesrvAddr: server().nameServerAddress,
       consumerGroup,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
       mqClientApiTimeout: LONG_MS,
-      invisibleTimeMs: 600_000
+      invisibleTimeMs: 600_000,
+      ...server().consumerAccess
     }) as const
 
   async function simple<Value>(topic: string, options: Partial<SimpleConsumerOptions<Value>> = {}, expression = '*') {
@@ -65,9 +94,12 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
   }
 
   async function deadLetters(group: string, count: number): Promise<MessageExt[]> {
-    await until('the dead letters are stored', async () => (await admin.messages.countDeadLetters(group)) >= count)
+    await until(
+      'the dead letters are stored',
+      async () => (await admin.messages.countDeadLetters(fullName(group))) >= count
+    )
     const letters: MessageExt[] = []
-    for await (const letter of admin.messages.deadLetters(group)) letters.push(letter)
+    for await (const letter of admin.messages.deadLetters(fullName(group))) letters.push(letter)
     return letters
   }
 
@@ -79,11 +111,12 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
       doAfterResponse: () => undefined
     }
     await using consumer = await simple('PopAck', { rpcHook })
-    const [kept, ...others] = await receive(consumer, 12, 8_000)
+    const [kept, ...others] = await receive(consumer, 12, invisibleFor(8_000))
     assert.ok((await Promise.all(others.map(message => consumer.ack(message)))).every(Boolean))
-    assert.equal(codes.filter(code => code === RequestCode.BATCH_ACK_MESSAGE).length, 1)
+    // The hook sees only remoting requests.
+    if (kind !== 'proxy') assert.equal(codes.filter(code => code === RequestCode.BATCH_ACK_MESSAGE).length, 1)
 
-    const [again] = await receive(consumer, 1, 5_000)
+    const [again] = await receive(consumer, 1, invisibleFor(5_000))
     assert.deepEqual([again!.msgId, again!.topic, again!.reconsumeTimes], [kept!.msgId, 'PopAck', 1])
     assert.equal(await consumer.ack(again!), true)
     assert.equal(await consumer.ack(kept!), false)
@@ -92,23 +125,23 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
 
     // A marker that expires later shows that the acknowledged messages had their chance to return.
     await producer.send({ topic: 'PopAck', body: 'marker' })
-    assert.deepEqual((await receive(consumer, 1, 8_000)).map(textOf), ['marker'])
+    assert.deepEqual((await receive(consumer, 1, invisibleFor(8_000))).map(textOf), ['marker'])
     assert.deepEqual((await receive(consumer, 1)).map(textOf), ['marker'])
   })
 
   it('changes the invisible time in both directions, and dead-letters a message that is never acknowledged', async () => {
     await topicWith(producer, 'PopChange', 1, ['longer', 'shorter'])
-    await admin.groups.create('PopChange', { retryMaxTimes: 1 })
+    await admin.groups.create(fullName('PopChange'), { retryMaxTimes: 1 })
     await using consumer = await simple('PopChange', { onError: allow(DELIVERY_LIMIT) })
-    const [longer, shorter] = await receive(consumer, 2, 6_000)
+    const [longer, shorter] = await receive(consumer, 2, invisibleFor(6_000))
     await Promise.all([consumer.changeInvisibleTime(longer!, 600_000), consumer.changeInvisibleTime(shorter!, 0)])
-    const [again] = await receive(consumer, 1, 7_000)
+    const [again] = await receive(consumer, 1, invisibleFor(7_000))
     assert.deepEqual([textOf(again!), again!.reconsumeTimes], ['shorter', 1])
     const pending = consumer.receive({ waitMs: LONG_MS })
     const [letter] = await deadLetters('PopChange', 1)
     assert.deepEqual(
       [textOf(letter!), letter!.failure?.name, letter!.getProperty('RETRY_TOPIC')],
-      ['shorter', 'DeliveryLimitError', 'PopChange']
+      ['shorter', 'DeliveryLimitError', fullName('PopChange')]
     )
     assert.equal(await consumer.ack(longer!), true)
     await consumer.shutdown()
@@ -175,8 +208,11 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
     await using consumer = await simple('PopReplay', { retry: { attempts: 2 }, onError: allow(DELIVERY_LIMIT) })
     await consumer.nack((await receive(consumer, 1))[0]!, { error: new NonRetryableError() })
     await deadLetters('PopReplay', 1)
-    await admin.messages.replay('PopReplay', { onlyGroup: true })
-    const deliveries = [...(await receive(consumer, 1, 1_000)), ...(await receive(consumer, 1, 1_000))]
+    await admin.messages.replay(fullName('PopReplay'), { onlyGroup: true })
+    const deliveries = [
+      ...(await receive(consumer, 1, invisibleFor(1_000))),
+      ...(await receive(consumer, 1, invisibleFor(1_000)))
+    ]
     assert.deepEqual(
       deliveries.map(({ topic, reconsumeTimes }) => topic + reconsumeTimes),
       ['PopReplay0', 'PopReplay1']
@@ -206,20 +242,21 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
     assert.deepEqual(started.toSorted(), bodies.toSorted())
   })
 
-  it('renews the invisible time while the listener runs', async () => {
+  it('renews the invisible time at least three times while the listener runs', async () => {
     await topicWith(producer, 'PopRenew', 1, ['a'])
-    let changes = 0
+    const invisibleTimeMs = invisibleFor(6_000)
     let calls = 0
-    const rpcHook = {
-      doBeforeRequest: () => undefined,
-      doAfterResponse(_address: string, { code }: { code: number }) {
-        if (code === RequestCode.CHANGE_MESSAGE_INVISIBLETIME) changes++
-      }
-    }
     const done = gateway()
     const handler = () => (calls++, done.passed)
-    await using _ = await worker('PopRenew', handler, { invisibleTimeMs: 6_000, rpcHook })
-    await until('twice the invisible time has passed', () => changes >= 4 || calls > 1).finally(done.open)
+    await using _ = await worker('PopRenew', handler, { invisibleTimeMs })
+    try {
+      await until('the listener runs', () => calls > 0)
+      // Another group lets the same invisible time expire twice. The worker renews after each half of it.
+      await using witness = await simple('PopRenew', { consumerGroup: 'PopRenewWitness' })
+      for (let delivery = 0; delivery < 3; delivery++) await receive(witness, 1, invisibleTimeMs)
+    } finally {
+      done.open()
+    }
     assert.equal(calls, 1)
   })
 
@@ -256,7 +293,7 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, is
     assert.ok(tries[2]![3] - tries[0]![3] >= 2_000, 'timers are precise to a second')
     // A replay arrives through the group's retry topic, from which the message is retried as well.
     isFixed = true
-    await admin.messages.replay('PopRetry', { onlyGroup: true })
+    await admin.messages.replay(fullName('PopRetry'), { onlyGroup: true })
     await until('both are replayed', () => seen.length === 7)
     assert.deepEqual(seen.at(-1)!.slice(0, 3), ['again', 1, 'try 0'])
   })
