@@ -100,6 +100,8 @@ export class ApacheProxy implements ServerProcess {
       ...(options.benchmark ? BENCHMARK_HEAP : SMALL_HEAP),
       ...PEER_JVM_FLAGS,
       `-Dtls.server.mode=${options.requiresTls ? 'enforcing' : 'permissive'}`,
+      // A proxy that demands TLS would also use it towards the brokers.
+      '-Dtls.enable=false',
       `-Duser.home=${home.path}`,
       `-Dcom.rocketmq.proxy.configPath=${config}`,
       '-cp',
