@@ -16,7 +16,9 @@ import type { DrainRequest, Drained, Style } from './worker.js'
 
 const TOPIC = 'Jobs'
 const BODY_BYTES = 1_024
-/** A window of the warm-up takes this share of the backlog. */
+/** They keep every queue filled to the end of a drain, because an empty receive takes at least 5 seconds. */
+const SPARE_JOBS = 10_000
+/** A window of the warm-up takes this share of the jobs. */
 const WARM_UP_SHARE = 0.2
 
 /** Stores the jobs on the broker itself, and returns their queues. */
@@ -36,7 +38,7 @@ async function compareClients(run: Run): Promise<void> {
   await using server = await startApache()
   const namesrvAddr = `127.0.0.1:${server.nameServerPort}`
   await createTopic(server, TOPIC)
-  const queues = await fill(namesrvAddr, jobs)
+  const queues = await fill(namesrvAddr, jobs + SPARE_JOBS)
   await using proxy = await ApacheProxy.start({ nameServerAddress: namesrvAddr, benchmark: true })
   await using admin = new Admin({ namesrvAddr, mqClientApiTimeout: 30_000 })
   await admin.start()
@@ -91,7 +93,7 @@ export const proxyJobs: Scenario = {
   summary: "Jobs of 1 KiB that do nothing, through Apache's proxy, with our client and Apache's SDK for Node.js",
   options: {
     rounds: roundsOption(),
-    jobs: { help: 'the size of the backlog', default: 50_000, quick: 2_000 },
+    jobs: { help: 'of each measurement', default: 50_000, quick: 2_000 },
     concurrency: { help: "jobs in flight; Apache's PushConsumer has no such limit, and takes 1,024", default: 256 },
     warmup: warmupOption(90)
   },
