@@ -7,12 +7,17 @@ import { checkGroup, checkTopic } from '../client/validators.js'
 import type { MemberConfig } from '../consumer/config/options.js'
 import { withPushDefaults } from '../consumer/config/options.js'
 import { readSimpleConsumerOptions } from '../consumer/pop/options.js'
+import { retryLimitOf } from '../consumer/member/retry-limits.js'
+import { PopTransport, Proxies } from '../consumer/pop/transport.js'
+import { retryTopicOf } from '../message/topics.js'
 import type { Target } from './call.js'
 import type { Caller, ClientKind } from './callers.js'
 import { Problem } from './problem.js'
 import type { Place } from './receive/handle.js'
 
 const GROUP = 'rocketmq-native-gateway-settle'
+/** Behind Apache's proxy each group has a connection, which closes by itself when it is idle. */
+const MAX_GROUPS = 256
 
 export function noSuchTopic(name: string): Problem {
   return new Problem('not-found', `topic ${name} does not exist; create it, or send a message to it`)
@@ -31,6 +36,8 @@ export class Brokers {
   readonly config: MemberConfig
   readonly status: ClientStatus
   readonly #topics = new Set<string>()
+  /** By group, the least recently used first. */
+  readonly #proxies = new Map<string, Proxies>()
 
   private constructor({ options }: Caller) {
     const config = readSimpleConsumerOptions({ ...options, consumerGroup: GROUP })
@@ -64,7 +71,29 @@ export class Brokers {
     return { topic, group }
   }
 
+  /** A transport for one request, which therefore reads the group's limit of retries afresh. */
+  transportOf(group: string): PopTransport {
+    const { instance } = this
+    const { report } = this.status
+    const config = { ...this.config, consumerGroup: group }
+    const retryLimit = retryLimitOf(instance, config, report)
+    const context = { instance, config, report, retryLimit, retryTopic: retryTopicOf(group) }
+    return new PopTransport(context, this.#proxiesOf(group))
+  }
+
   async shutdown(): Promise<void> {
+    await Promise.all([...this.#proxies.values()].map(proxies => proxies.close()))
     await this.instance.unregisterProducer(GROUP)
+  }
+
+  #proxiesOf(group: string): Proxies {
+    const proxies = this.#proxies.get(group) ?? new Proxies()
+    this.#proxies.delete(group)
+    this.#proxies.set(group, proxies)
+    if (this.#proxies.size <= MAX_GROUPS) return proxies
+    const [oldestGroup, oldest] = this.#proxies.entries().next().value!
+    this.#proxies.delete(oldestGroup)
+    void oldest.close()
+    return proxies
   }
 }

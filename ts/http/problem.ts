@@ -91,7 +91,7 @@ export function problemOf(error: unknown, subject: string): Problem {
   if (error instanceof NotSupportedError) {
     const examples =
       "Apache's broker has no Idempotency-Key, and before 5.0 no timers and no receiving over HTTP. " +
-      "Apache's proxy has no receiving either, so connect the gateway to the name server behind it"
+      "Apache's proxy serves receives only over gRPC, and none of dead letters"
     return problem('not-supported', `the broker of ${subject} lacks a feature that the request needs. ${examples}`)
   }
   if (!(error instanceof RocketMQError)) return problem('internal', "the gateway's log has the cause")

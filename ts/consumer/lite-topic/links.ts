@@ -4,7 +4,7 @@ import { coalesced, timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
 import { faultsOf } from '../pop/intake.js'
-import type { PopCheckpoint } from '../pop/requests.js'
+import type { Checkpoint } from '../pop/transport.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
 import type { Batch } from './batch.js'
 import type { Change, LinkOwner } from './link.js'
@@ -65,7 +65,7 @@ export class Links implements Popping, LinkOwner {
     return [...this.#links.values()]
   }
 
-  get checkpoints(): PopCheckpoint[] {
+  get checkpoints(): Checkpoint[] {
     return this.#service.leases.checkpoints
   }
 

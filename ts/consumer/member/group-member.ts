@@ -195,6 +195,10 @@ export class GroupMember {
     return this.#rebalance.error
   }
 
+  get #isInHeartbeats(): boolean {
+    return this.#withdrawal === undefined && this.popping?.isBehindProxy !== true
+  }
+
   /** What a queue that is assigned to this member, and not read yet, waits for. */
   awaited(mq: MessageQueue): 'lock' | 'offset' {
     return this.#handOver.awaitsLock?.(mq) === true ? 'lock' : 'offset'
@@ -224,7 +228,7 @@ export class GroupMember {
   inner(): ConsumerInner {
     const { current } = this.subscriptions
     return {
-      consumerData: () => (this.#withdrawal === undefined ? this.#consumerData() : undefined),
+      consumerData: () => (this.#isInHeartbeats ? this.#consumerData() : undefined),
       subscribedTopics: () => [...current.keys(), ...this.assignment.committable.map(each => each.messageQueue.topic)],
       updateTopicRoute: (topic: string, route: TopicRouteData) => {
         this.#locks?.routesChanged()

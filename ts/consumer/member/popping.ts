@@ -16,6 +16,8 @@ export interface Popping {
   readonly checkpoints: readonly { readonly brokerName: string }[]
   /** What its pops ask for. Absent for lite topics, whose lag shows a call that hangs. */
   readonly invisibleTimeMs?: number
+  /** Whether it is a member over gRPC, and must therefore be absent from the heartbeats of remoting. */
+  readonly isBehindProxy?: boolean
   /** @throws NotSupportedError if a broker has no POP, BrokerError if it rejects a filter */
   start(): Promise<void>
   /** A subscribed topic does not exist yet, so a new group must not skip its first messages. */

@@ -3,7 +3,7 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { BrokerError, toError } from '../../errors.js'
+import { BrokerError, NotSupportedError, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import { encodeFailure } from '../../message/failure.js'
 import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
@@ -90,7 +90,8 @@ export interface SendBackContext {
  * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBack`). After `maxReconsumeTimes` it becomes a dead letter. Local
  * retries count as well as the broker's.
  *
- * @throws BrokerError if the broker has no delayed delivery; AbortedError; the error of sending the copy
+ * @throws BrokerError if the broker has no delayed delivery; NotSupportedError for a message that came over gRPC;
+ * AbortedError; the error of sending the copy
  */
 export async function sendMessageBack(
   context: SendBackContext,
@@ -100,6 +101,11 @@ export async function sendMessageBack(
 ): Promise<void> {
   const { maxReconsumeTimes: limit } = context.config
   const retry = limit >= 0 && !hasAttempt(message, limit, 'next') ? { ...wanted, delayLevel: DEAD_LETTER } : wanted
+  if (message.commitLogOffset.isNegative()) {
+    throw new NotSupportedError(
+      `${message.toString()} came through Apache's proxy, which cannot pop what is sent back; fail it in the listener`
+    )
+  }
   // Brokers do not accept a send-back for a logical queue.
   if (isLogical(message.brokerName)) return sendCopy(context, message, retry)
   // Apache's broker ignores the failure in a send-back request, so only a copy takes it to the dead letter queue.
@@ -183,7 +189,7 @@ function cannotBeDelayed(error: unknown): boolean {
  *
  * @throws what `InnerProducer.send` throws
  */
-async function sendCopy(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
+export async function sendCopy(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
   const { instance, config, retryTopic } = context
   // A group that reads its own dead letters would copy this one forever.
   const isOwnLetter = wireTopic(config, message) === deadLetterTopicOf(config.consumerGroup)

@@ -1,23 +1,23 @@
 import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { asRocketMQError } from '../../errors.js'
 import { coalesced, pause, timers } from '../../timers.js'
-import type { PopCheckpoint, PopRequests } from './requests.js'
+import type { Checkpoint, Settling } from './transport.js'
 
 /** Bounds the size of a request. */
 const MAX_CHECKPOINTS = 512
 
 /** The acknowledgements of one request. */
 class Batch {
-  readonly offsets = new Map<PopCheckpoint, number[]>()
-  settle!: (outcome: Promise<PopCheckpoint[]>) => void
-  readonly sent = new Promise<PopCheckpoint[]>(resolve => (this.settle = resolve))
+  readonly offsets = new Map<Checkpoint, number[]>()
+  settle!: (outcome: Promise<Checkpoint[]>) => void
+  readonly sent = new Promise<Checkpoint[]>(resolve => (this.settle = resolve))
 
   constructor(readonly brokerName: string) {}
 }
 
 /** Sends the acknowledgements of one event loop iteration as one request to each broker. */
 export class AckBatcher {
-  readonly #requests: PopRequests
+  readonly #requests: Settling
   readonly #retryForMs: number
   readonly #sendSoon: () => void
   /** Those that are not sent yet, oldest first. */
@@ -27,14 +27,14 @@ export class AckBatcher {
    * @param retryForMs how long a batch is retried after its first failure, while its broker is unavailable
    * @param sendSoon has {@link send} called after this iteration, for an owner whose own requests leave with them
    */
-  constructor(requests: PopRequests, retryForMs: number, sendSoon?: () => void) {
+  constructor(requests: Settling, retryForMs: number, sendSoon?: () => void) {
     this.#requests = requests
     this.#retryForMs = retryForMs
     this.#sendSoon = sendSoon ?? coalesced(() => this.send())
   }
 
   /** Returns the promise of the whole batch, with the checkpoints that its broker found expired. */
-  add(checkpoint: PopCheckpoint, offset: number): Promise<PopCheckpoint[]> {
+  add(checkpoint: Checkpoint, offset: number): Promise<Checkpoint[]> {
     const batch = this.#openBatch(checkpoint.brokerName)
     const offsets = batch.offsets.get(checkpoint)
     if (offsets === undefined) batch.offsets.set(checkpoint, [offset])
@@ -57,7 +57,7 @@ export class AckBatcher {
     return batch
   }
 
-  async #request({ brokerName, offsets }: Batch): Promise<PopCheckpoint[]> {
+  async #request({ brokerName, offsets }: Batch): Promise<Checkpoint[]> {
     let deadlineMs: number | undefined
     for (;;) {
       try {

@@ -4,7 +4,8 @@ import { ClientStateError, InvalidArgumentError, firstOf, toError } from '../../
 import type { MessageExt } from '../../message/message-ext.js'
 import { pause, timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
-import type { Change, PopCheckpoint, PopRequests } from './requests.js'
+import type { Change } from './requests.js'
+import type { Checkpoint, Settling } from './transport.js'
 
 /**
  * Apache's broker identifies a checkpoint by its first offset and its time in milliseconds. If the old and the new one shared
@@ -25,13 +26,13 @@ export const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
  * compares two wall clocks, so it is bounded, by a part of that time or by the pop's duration. It errs on the early
  * side.
  */
-function ageMs({ popTime, invisibleTime }: PopCheckpoint, transitMs: number): number {
+function ageMs({ popTime, invisibleTime }: Checkpoint, transitMs: number): number {
   return Math.min(Math.max(0, Date.now() - popTime) + CLOCK_ROUNDING_MS, Math.max(invisibleTime / 10, transitMs))
 }
 
 /** This consumer's exclusive right to a message, until its invisible time expires. */
 class Lease {
-  checkpoint: PopCheckpoint
+  checkpoint: Checkpoint
   readonly offset: number
   /** The attempts that the broker knows the message to have used. */
   readonly usedAttempts: number
@@ -44,7 +45,7 @@ class Lease {
   changing: Promise<void> | undefined
   state: 'open' | 'expired' | 'acknowledged' | 'postponed' = 'open'
 
-  constructor(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number, transitMs: number) {
+  constructor(message: MessageExt, checkpoint: Checkpoint, nowMs: number, transitMs: number) {
     this.checkpoint = checkpoint
     this.offset = checkpoint.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
     this.usedAttempts = message.reconsumeTimes
@@ -61,7 +62,7 @@ class Lease {
 export class Leases {
   /** Resolves when the last message that was passed to {@link finish} is acknowledged, or its acknowledgement has failed. */
   finished = Promise.resolve()
-  readonly #requests: PopRequests
+  readonly #requests: Settling
   readonly #acks: AckBatcher
   readonly #report: ErrorReporter
   readonly #held = new Map<MessageExt, Lease>()
@@ -71,7 +72,7 @@ export class Leases {
   #lastAck: Promise<unknown> | undefined
 
   /** @param sendSoon see {@link AckBatcher}; it has to lead to {@link sendAcks} */
-  constructor(requests: PopRequests, ackRetryMs: number, report: ErrorReporter, sendSoon?: () => void) {
+  constructor(requests: Settling, ackRetryMs: number, report: ErrorReporter, sendSoon?: () => void) {
     this.#requests = requests
     this.#acks = new AckBatcher(requests, ackRetryMs, sendSoon)
     this.#report = report
@@ -82,12 +83,12 @@ export class Leases {
   }
 
   /** The checkpoint of each held message. */
-  get checkpoints(): PopCheckpoint[] {
+  get checkpoints(): Checkpoint[] {
     return Array.from(this.#held.values(), lease => lease.checkpoint)
   }
 
   /** @param transitMs how long the pop took, unless the broker may have held it */
-  hold(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number, transitMs = 0): void {
+  hold(message: MessageExt, checkpoint: Checkpoint, nowMs: number, transitMs = 0): void {
     this.#held.set(message, new Lease(message, checkpoint, nowMs, transitMs))
   }
 
@@ -199,7 +200,7 @@ export class Leases {
   }
 
   /** The checkpoint of a message that is held or handed out. */
-  checkpointOf(message: MessageExt): PopCheckpoint | undefined {
+  checkpointOf(message: MessageExt): Checkpoint | undefined {
     return (this.#held.get(message) ?? this.#handedOut.get(message))?.checkpoint
   }
 
@@ -229,7 +230,7 @@ export class Leases {
     throw new InvalidArgumentError('the message was not received by this consumer; pass the object itself, not a copy')
   }
 
-  #ack(lease: Lease): Promise<PopCheckpoint[]> {
+  #ack(lease: Lease): Promise<Checkpoint[]> {
     if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset)
     return lease.changing.then(() => this.#ack(lease))
   }

@@ -8,7 +8,9 @@ import type { GroupMember } from '../member/group-member.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { Leases } from './leases.js'
-import type { PopCheckpoint, PopResponse } from './requests.js'
+import type { PopResponse } from './requests.js'
+import type { Checkpoint } from './transport.js'
+import { isOfProxy } from './transport.js'
 
 /** The messages of one checkpoint. The listener's service treats them as a queue, and removing a message acknowledges it. */
 export class PoppedMessages implements HeldMessages {
@@ -20,7 +22,7 @@ export class PoppedMessages implements HeldMessages {
   readonly offsetReleased = false
   protected readonly leases: Leases
 
-  constructor(member: GroupMember, leases: Leases, { topic, brokerName, queueId }: PopCheckpoint, nowMs: number) {
+  constructor(member: GroupMember, leases: Leases, { topic, brokerName, queueId }: Checkpoint, nowMs: number) {
     this.messageQueue = new MessageQueue(topic, brokerName, queueId)
     this.userQueue = new MessageQueue(withoutNamespace(member.config.namespace, topic), brokerName, queueId)
     this.stats = member.stats(topic)
@@ -46,11 +48,11 @@ export class PoppedMessages implements HeldMessages {
  */
 export function messagesOf(
   member: Pick<GroupMember, 'retryTopic' | 'config'>,
-  response: Pick<PopResponse, 'records' | 'checkpoints' | 'redeliveries'>,
+  response: Pick<PopResponse<Checkpoint>, 'records' | 'checkpoints' | 'checkpointOfEach' | 'redeliveries'>,
   decode: (records: Buffer) => Buffer
-): Map<PopCheckpoint, MessageExt[]> {
-  const { records, checkpoints, redeliveries } = response
-  const grouped = new Map<PopCheckpoint, MessageExt[]>()
+): Map<Checkpoint, MessageExt[]> {
+  const { records, checkpoints, checkpointOfEach, redeliveries } = response
+  const grouped = new Map<Checkpoint, MessageExt[]>()
   if (records.length === 0) return grouped
   if (checkpoints.length === 0) throw new ProtocolError('the POP response has messages but no startOffsetInfo')
   const { brokerName, topic } = checkpoints[0]!
@@ -64,16 +66,11 @@ export function messagesOf(
     retryTopic,
     topic: isRetryTopic ? undefined : withoutNamespace(config.namespace, topic)
   })
-  const hasRevived = checkpoints.some(({ retryFlag }) => retryFlag !== '0')
+  const hasRevived = checkpoints.some(isOfRetries)
+  let index = 0
   for (const message of messages) {
-    // Depending on a broker setting, a revived message has either its retry topic or a receipt handle.
-    const isRevived =
-      hasRevived && (message.storedTopic !== topic || message.getProperty(MessageConst.POP_CK) !== undefined)
     const { queueId } = message
-    const checkpoint = checkpoints.find(each => each.queueId === queueId && (each.retryFlag !== '0') === isRevived)
-    if (checkpoint === undefined || message.queueOffsetNumber < checkpoint.startOffset) {
-      throw new ProtocolError(`the POP response has no checkpoint for ${message.toString()}`)
-    }
+    const checkpoint = checkpointOfEach?.[index++] ?? findCheckpoint(checkpoints, message, hasRevived)
     const count = redeliveries?.get(`${queueId}%${message.queueOffsetNumber}`)
     if (count !== undefined) while (message.reconsumeTimes < count) message.countRedelivery()
     const named = isRetryTopic ? message.withTopic(originalTopic(member, message)) : message
@@ -82,6 +79,21 @@ export function messagesOf(
     else known.push(named)
   }
   return grouped
+}
+
+function findCheckpoint(checkpoints: readonly Checkpoint[], message: MessageExt, hasRevived: boolean): Checkpoint {
+  const { topic } = checkpoints[0]!
+  // Depending on a broker setting, a revived message has either its retry topic or a receipt handle.
+  const isRevived =
+    hasRevived && (message.storedTopic !== topic || message.getProperty(MessageConst.POP_CK) !== undefined)
+  const { queueId } = message
+  const found = checkpoints.find(each => each.queueId === queueId && isOfRetries(each) === isRevived)
+  if (found !== undefined && !isOfProxy(found) && message.queueOffsetNumber >= found.startOffset) return found
+  throw new ProtocolError(`the POP response has no checkpoint for ${message.toString()}`)
+}
+
+function isOfRetries(checkpoint: Checkpoint): boolean {
+  return !isOfProxy(checkpoint) && checkpoint.retryFlag !== '0'
 }
 
 /** When Apache's broker moves a revived message itself, it records `%RETRY%group_topic` as the original topic. */

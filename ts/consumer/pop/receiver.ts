@@ -19,11 +19,13 @@ import { Intake } from './intake.js'
 import { Leases } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
 import { Ranking } from './ranking.js'
-import type { PopCheckpoint, PopResponse } from './requests.js'
-import { MAX_POP_MESSAGES, PopRequests } from './requests.js'
+import type { PopResponse } from './requests.js'
+import { MAX_POP_MESSAGES } from './requests.js'
 import { PopRetries } from './retries.js'
 import type { Source } from './sources.js'
 import { Sources } from './sources.js'
+import type { Checkpoint } from './transport.js'
+import { PROXY_POLL_MS, PopTransport, Proxies } from './transport.js'
 
 /** How long a broker may hold a request. */
 const LONG_POLL_MS = 15_000
@@ -59,17 +61,25 @@ export interface PopSink {
   failed?(error: Error): void
 }
 
+/** What a request has asked for, and when. */
+interface Asked {
+  readonly maxMessages: number
+  readonly minPriority: number
+  readonly pollMs: number
+  readonly startMs: number
+}
+
 /** The messages of a response, whose leases are held. */
 interface Arrival {
   readonly source: Source
-  readonly grouped: ReadonlyMap<PopCheckpoint, readonly MessageExt[]>
+  readonly grouped: ReadonlyMap<Checkpoint, readonly MessageExt[]>
   readonly count: number
   readonly arrivedMs: number
 }
 
 /** One whose bodies are not inflated yet. */
 interface CompressedArrival extends Arrival {
-  readonly response: PopResponse
+  readonly response: PopResponse<Checkpoint>
 }
 
 /** Pops as many messages as its sink can take, from all brokers of all subscribed topics. */
@@ -78,7 +88,8 @@ export class PopReceiver implements Popping {
   readonly retries: PopRetries
   readonly #member: GroupMember
   readonly #sink: PopSink
-  readonly #requests: PopRequests
+  readonly #proxies = new Proxies()
+  readonly #transport: PopTransport
   readonly #sources: Sources
   readonly #intake: Intake
   /** The requests in flight that brokers respond to immediately, and those that they may hold. */
@@ -94,17 +105,19 @@ export class PopReceiver implements Popping {
   readonly #backlogs = new Rotation<{ readonly source: Source; readonly lane: Lane }>()
   /** Whether the last poll compared offers. No response ends the wait for a silent broker, so each tick polls again. */
   #wasContested = false
+  /** Set once this member has begun to take itself off the remoting port of a proxy. */
+  #withdrawal: Promise<void> | undefined
   #ticks: NodeJS.Timeout | undefined
   #state: 'created' | 'running' | 'stopping' | 'closed' = 'created'
 
   constructor(member: GroupMember, sink: PopSink, options: ReadingOptions & { readonly retry: RetryOptions }) {
-    const { instance, config, report } = member
+    const { config, report } = member
     this.#member = member
     this.#sink = sink
-    this.#requests = new PopRequests(instance, config.consumerGroup)
+    this.#transport = new PopTransport(member, this.#proxies)
     this.#sources = new Sources(member)
-    this.leases = new Leases(this.#requests, config.mqClientApiTimeout, report, this.wake)
-    this.retries = new PopRetries(member, this.leases, options.retry)
+    this.leases = new Leases(this.#transport, config.mqClientApiTimeout, report, this.wake)
+    this.retries = new PopRetries(this.#transport, this.leases, options.retry)
     this.#intake = new Intake(member, this.leases, this.retries, options)
   }
 
@@ -124,8 +137,12 @@ export class PopReceiver implements Popping {
     })
   }
 
-  get checkpoints(): PopCheckpoint[] {
+  get checkpoints(): Checkpoint[] {
     return this.leases.checkpoints
+  }
+
+  get isBehindProxy(): boolean {
+    return !this.#proxies.isEmpty
   }
 
   get invisibleTimeMs(): number {
@@ -191,12 +208,13 @@ export class PopReceiver implements Popping {
    */
   releaseWaiting(beforeMs: number): void {
     const stale = this.#compressed.filter(
-      ({ source, arrivedMs }) => arrivedMs < beforeMs && !this.#keeps(source.subscription.topic, source.brokerName)
+      ({ source, arrivedMs }) =>
+        arrivedMs < beforeMs && !this.#keeps(source.subscription.topic, source.brokerName, arrivedMs)
     )
     this.#compressed = this.#compressed.filter(arrival => !stale.includes(arrival))
     const withdrawn = this.#sink.withdraw(
       ({ messageQueue, heldSinceMs }) =>
-        heldSinceMs < beforeMs && !this.#keeps(messageQueue.topic, messageQueue.brokerName)
+        heldSinceMs < beforeMs && !this.#keeps(messageQueue.topic, messageQueue.brokerName, heldSinceMs)
     )
     this.leases.release([...stale.flatMap(({ grouped }) => messagesIn(grouped)), ...withdrawn])
   }
@@ -222,6 +240,7 @@ export class PopReceiver implements Popping {
     this.leases.release()
     await this.leases.flush()
     this.#state = 'closed'
+    await this.#proxies.close()
   }
 
   #topicSources(): Source[] {
@@ -299,18 +318,18 @@ export class PopReceiver implements Popping {
   }
 
   #request(source: Source, maxMessages: number, pollMs: number, { invisibleTimeMs }: Demand, minPriority = 0): void {
-    const { brokerName, subscription } = source
+    const { brokerName, subscription, heldAfterMs } = source
     const reserved = source.hasBacklog ? maxMessages : 0
-    const inFlight = pollMs === 0 ? this.#immediate : this.#longPolls
     const startMs = timers.now()
     const endsHeld = source.isHeld
-    source.isHeld = pollMs > 0
+    // A proxy cannot end a poll.
+    source.isHeld = pollMs > 0 && heldAfterMs === undefined
     source.inFlight++
     if (maxMessages === 0) source.probes++
     if (pollMs === 0) source.sentMs.push(startMs)
     this.#reserved += reserved
-    const pop = (): Promise<PopResponse> =>
-      this.#requests.pop({
+    const pop = (): Promise<PopResponse<Checkpoint>> =>
+      this.#transport.pop({
         brokerName,
         subscription,
         maxMessages,
@@ -323,22 +342,10 @@ export class PopReceiver implements Popping {
       })
     const request: Promise<void> = (this.#sources.pinStart(source)?.then(pop) ?? pop())
       .then(response => {
-        const isEmpty = response.records.length === 0
-        if (response.gaps !== undefined) reportGaps(this.#member, brokerName, subscription.topic, response.gaps)
-        source.error = undefined
-        source.isReady = true
-        source.countsReleases = response.countsReleases
-        // The group has offsets now, so a queue without one is new.
-        source.fromFirstOffset = true
-        const { hasMore, restPriority } = response
-        // If the broker has kept back messages that this request would have taken, only a long poll finds out when they
-        // are free.
-        const isKeptBack = isEmpty && maxMessages > 0 && (restPriority ?? minPriority) >= minPriority
-        source.reported(hasMore && !isKeptBack, restPriority, pollMs === 0 ? timers.now() - startMs : 0)
-        if (!isEmpty) return this.#received(source, response, startMs, pollMs)
-        if (pollMs > 0 && timers.now() - startMs < Math.min(pollMs, EARLY_RETURN_MS))
-          this.#pause(source, EARLY_RETURN_MS)
-        return undefined
+        const asked = { maxMessages, minPriority, pollMs, startMs }
+        const isFirstOfProxy = response.heldAfterMs !== undefined && source.heldAfterMs === undefined
+        if (!isFirstOfProxy) return this.#responded(source, asked, response)
+        return this.#moveBehindProxy(source).then(() => this.#responded(source, asked, response))
       })
       .catch((error: unknown) => this.#failed(source, toError(error)))
       .finally(() => {
@@ -346,21 +353,73 @@ export class PopReceiver implements Popping {
         else source.sentMs.splice(source.sentMs.indexOf(startMs), 1)
         if (maxMessages === 0) source.probes--
         source.inFlight--
-        this.#reserved -= reserved
+        if (!mayBeHeldUnasked) this.#reserved -= reserved
         inFlight.delete(request)
         this.wake()
       })
+    const mayBeHeldUnasked = heldAfterMs !== undefined && maxMessages > 0
+    const inFlight = pollMs > 0 || mayBeHeldUnasked ? this.#longPolls : this.#immediate
     inFlight.add(request)
+    if (mayBeHeldUnasked) this.#expect(source, endsWithin(heldAfterMs, request), reserved)
   }
 
-  #received(source: Source, response: PopResponse, startMs: number, pollMs: number): Promise<void> | undefined {
+  /**
+   * A proxy holds every pop that finds nothing, and does not say so. Its pop therefore counts as immediate only until it
+   * is overdue. After that it reserves no workers, which another broker may need.
+   */
+  #expect(source: Source, isInTime: Promise<boolean>, reserved: number): void {
+    const expected: Promise<void> = isInTime.then(hasResponded => {
+      if (!hasResponded) source.hasBacklog = false
+      this.#reserved -= reserved
+      this.#immediate.delete(expected)
+      this.wake()
+    })
+    this.#immediate.add(expected)
+  }
+
+  /** Some clouds allow only one protocol within a group, and the first heartbeat has gone over remoting. */
+  async #moveBehindProxy(source: Source): Promise<void> {
+    const { instance, config } = this.#member
+    this.#withdrawal ??= instance.withdrawConsumer(config.consumerGroup)
+    await Promise.all([this.#withdrawal, this.#sources.pinBehindProxy(source)])
+  }
+
+  #responded(source: Source, asked: Asked, response: PopResponse<Checkpoint>): Promise<void> | undefined {
+    const { maxMessages, minPriority, pollMs, startMs } = asked
+    const { hasMore, restPriority, heldAfterMs, gaps } = response
+    const isEmpty = response.records.length === 0
+    const tookMs = timers.now() - startMs
+    if (gaps !== undefined) reportGaps(this.#member, source.brokerName, source.subscription.topic, gaps)
+    source.error = undefined
+    source.isReady = true
+    source.countsReleases = response.countsReleases
+    source.heldAfterMs = heldAfterMs
+    // The group has offsets now, so a queue without one is new.
+    source.fromFirstOffset = true
+    // If the broker has kept back messages that this request would have taken, only a long poll finds out when they
+    // are free.
+    const isKeptBack = isEmpty && maxMessages > 0 && (restPriority ?? minPriority) >= minPriority
+    // One message fills a poll for one message, although it may have been the only one for a while.
+    const wasHeldByProxy = heldAfterMs !== undefined && tookMs > heldAfterMs
+    source.reported(hasMore && !isKeptBack && !wasHeldByProxy, restPriority, pollMs === 0 ? tookMs : 0)
+    if (!isEmpty) return this.#received(source, response, startMs, pollMs > 0 || wasHeldByProxy)
+    if (pollMs > 0 && tookMs < Math.min(pollMs, EARLY_RETURN_MS)) this.#pause(source, EARLY_RETURN_MS)
+    return undefined
+  }
+
+  #received(
+    source: Source,
+    response: PopResponse<Checkpoint>,
+    startMs: number,
+    wasHeld: boolean
+  ): Promise<void> | undefined {
     const nowMs = timers.now()
     // Every source has a long poll, so together they may bring far more than the sink has asked for.
-    const hasRoom = pollMs === 0 || this.#hasRoom()
+    const hasRoom = !wasHeld || this.#hasRoom()
     const grouped = messagesOf(this.#member, response, hasRoom ? inflateRecords : viewableRecords)
     const stats = this.#member.stats(source.subscription.topic)
     // It is unknown how much of its time a long poll has spent on the link.
-    const transitMs = pollMs === 0 ? nowMs - startMs : undefined
+    const transitMs = wasHeld ? undefined : nowMs - startMs
     let count = 0
     for (const [checkpoint, messages] of grouped) {
       for (const message of messages) this.leases.hold(message, checkpoint, nowMs, transitMs)
@@ -407,15 +466,15 @@ export class PopReceiver implements Popping {
     await this.#deliver({ ...waiting, grouped })
   }
 
-  /**
-   * Whether messages that the application cannot take now wait here for it. Handing them back would use an attempt, so
-   * one could become a dead letter without having run.
-   */
-  #keeps(topic: string, brokerName: string): boolean {
+  /** Whether messages that the application cannot take now wait here for it. */
+  #keeps(topic: string, brokerName: string, arrivedMs: number): boolean {
     if (this.#state !== 'running') return false
-    return this.#sources.all.some(
-      source => source.countsReleases && source.brokerName === brokerName && source.subscription.topic === topic
-    )
+    const source = this.#sources.all.find(each => each.brokerName === brokerName && each.subscription.topic === topic)
+    if (source === undefined) return false
+    // Handing them back would use an attempt, so one could become a dead letter without having run.
+    if (source.countsReleases) return true
+    // A proxy's poll outlasts a short `receive()`. Its messages would go back each time, just before the next call.
+    return source.heldAfterMs !== undefined && !this.#sink.renews && timers.now() - arrivedMs < PROXY_POLL_MS
   }
 
   async #deliver({ source, grouped, count, arrivedMs }: Arrival): Promise<void> {
@@ -424,14 +483,15 @@ export class PopReceiver implements Popping {
     const isWanted = (): boolean =>
       this.#state === 'running' &&
       member.subscriptions.current.has(subscription.topic) &&
-      (!member.suspended || this.#keeps(subscription.topic, brokerName))
+      (!member.suspended || this.#keeps(subscription.topic, brokerName, arrivedMs))
     const admitted = new Map<PoppedMessages, readonly MessageExt[]>()
     this.#delivering += count
     try {
       const hasRetries = [...grouped.values()].some(messages => messages.some(each => each.reconsumeTimes > 0))
       // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
       const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
-      const retryLimit = isLimited && this.#state === 'running' ? await member.retryLimit(brokerName) : Infinity
+      const isChecked = isLimited && this.#state === 'running'
+      const retryLimit = isChecked ? await this.#transport.retryLimit([...grouped.keys()][0]!) : Infinity
       for (const [checkpoint, messages] of grouped) {
         const queue = new PoppedMessages(member, this.leases, checkpoint, arrivedMs)
         if (isWanted()) admitted.set(queue, await this.#intake.admit(messages, queue, subscription, retryLimit))

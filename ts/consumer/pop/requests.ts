@@ -67,10 +67,12 @@ export interface PopRequest {
   readonly endsHeld: boolean
 }
 
-export interface PopResponse {
+export interface PopResponse<Kind = PopCheckpoint> {
   /** The stored records, concatenated. */
   readonly records: Buffer
-  readonly checkpoints: readonly PopCheckpoint[]
+  readonly checkpoints: readonly Kind[]
+  /** From a proxy: the checkpoint of each record, in their order. A broker's records show theirs. */
+  readonly checkpointOfEach?: readonly Kind[]
   /** For an ordered read: how often messages were delivered before, by `queueId%offset`. Their records do not count that. */
   readonly redeliveries?: ReadonlyMap<string, number> | undefined
   /** Whether the broker has more messages for the group. */
@@ -81,7 +83,12 @@ export interface PopResponse {
   readonly gaps?: string | undefined
   /** Whether a message that is handed back to this broker loses an attempt. */
   readonly countsReleases: boolean
+  /** Set by a proxy, which holds any pop that finds nothing: one that takes longer than this is probably held. */
+  readonly heldAfterMs?: number
 }
+
+/** The address is a proxy's, whose remoting port has no POP. */
+export class ProxyRefusal extends NotSupportedError {}
 
 /**
  * A retry topic of pull mode is read in order, one batch at a time, because that writes no checkpoint. On Apache's broker a
@@ -96,7 +103,7 @@ export function storedTopicOf({ topic, retryFlag }: PopCheckpoint, group: string
   return retryFlag === '0' ? topic : `${RETRY_PREFIX}${group}${retryFlag === '1' ? '_' : '+'}${topic}`
 }
 
-/** The POP requests of one consumer group (`impl/MQClientAPIImpl.java`, `remoting/protocol/header/ExtraInfoUtil.java`). */
+/** The POP requests of one consumer group over remoting (`impl/MQClientAPIImpl.java`, `remoting/protocol/header/ExtraInfoUtil.java`). */
 export class PopRequests {
   readonly #instance: ClientInstance
   readonly #group: string
@@ -149,11 +156,7 @@ export class PopRequests {
       default: {
         const error = new BrokerError(response.code, response.remark, address, code, response.extFields)
         if (isPopReadAsPull({ responseCode: response.code, remark: error.remark, fields: response.extFields })) {
-          throw new NotSupportedError(
-            `cannot pop topic ${subscription.topic} from broker ${brokerName}: ${address} is the remoting port of Apache's ` +
-              'proxy, which has no POP; connect to the name server behind it, or use a PushConsumer in PULL mode',
-            { cause: error }
-          )
+          throw new ProxyRefusal(`${address} is a proxy, which serves POP only over gRPC`, { cause: error })
         }
         // A quota has refused the pop, which has already waited on the broker. So the next pop can follow at once.
         if (isOverRate(error)) return popResponseOf(response, request)

@@ -3,13 +3,13 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { failureOf } from '../config/record-failure.js'
 import type { RetryOptions } from '../config/retry.js'
 import { backoffOf } from '../config/retry.js'
-import { hasAttempt, retriesUsed } from '../config/attempts.js'
-import type { GroupMember } from '../member/group-member.js'
-import { DEAD_LETTER, FIRST_DELAY_LEVEL, sendCopyOrReference } from '../member/send-back.js'
-import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
+import { retriesUsed } from '../config/attempts.js'
+import { FIRST_DELAY_LEVEL } from '../member/send-back.js'
 import { defaultDelayMs } from '../listener/delay-levels.js'
+import type { FailedDelivery } from './failures.js'
+import { settleFailed, storeCopy } from './failures.js'
 import type { Leases } from './leases.js'
-import { isReadInOrder } from './requests.js'
+import type { PopTransport } from './transport.js'
 
 /** Why a message failed, and when to redeliver it. By default `retry.backoff` decides. */
 export interface Failed {
@@ -19,33 +19,36 @@ export interface Failed {
   readonly delayMs?: number | undefined
 }
 
-/** Retries and dead letters of a POP member. Brokers redeliver forever, so the client enforces the limit. */
+/** Retries and dead letters of a POP member. */
 export class PopRetries {
-  readonly #member: GroupMember
+  readonly #transport: PopTransport
   readonly #leases: Leases
   readonly #options: RetryOptions
 
-  constructor(member: GroupMember, leases: Leases, options: RetryOptions) {
-    this.#member = member
+  constructor(transport: PopTransport, leases: Leases, options: RetryOptions) {
+    this.#transport = transport
     this.#leases = leases
     this.#options = options
   }
 
   /** Settles a failed message: it is retried later, or becomes a dead letter. */
   async sendBack(message: MessageExt, { error, delayLevel = 0, delayMs }: Failed): Promise<void> {
-    const member = this.#member
+    const transport = this.#transport
     const leases = this.#leases
-    const failure = failureOf(member, message, error)
-    if (delayLevel < 0 || !hasAttempt(message, await member.retryLimit(message.brokerName), 'next')) {
-      return leases.replace(message, sendCopyOrReference(member, message, { delayLevel: DEAD_LETTER, failure }))
+    const { context } = transport
+    const checkpoint = leases.checkpointOf(message)
+    // The shutdown has handed it back, while its call was still running.
+    if (checkpoint === undefined) return
+    const delivery: FailedDelivery = {
+      checkpoint,
+      retries: retriesUsed(message),
+      postpone: change => leases.postpone(message, change),
+      replace: retry => leases.replace(message, storeCopy(transport, checkpoint, message, retry))
     }
-    delayMs ??= delayLevel === 0 ? retryDelayMs(this.#options, message, member.report) : defaultDelayMs(delayLevel)
-    delayMs = Math.min(Math.ceil(delayMs), MAX_INVISIBLE_TIME_MS)
-    // In an ordered read, an invisible message would block its queue for the whole delay.
-    if (isReadInOrder(leases.checkpointOf(message)?.topic ?? '')) {
-      return leases.replace(message, sendCopyOrReference(member, message, { delayLevel, delayMs, failure }))
-    }
-    return leases.postpone(message, { invisibleTimeMs: delayMs, failed: true, failure })
+    const byLevel = (): number =>
+      delayLevel === 0 ? retryDelayMs(this.#options, message, context.report) : defaultDelayMs(delayLevel)
+    const failure = failureOf(context, message, error)
+    await settleFailed(transport, delivery, { isFinal: delayLevel < 0, failure, delayMs: () => delayMs ?? byLevel() })
   }
 }
 

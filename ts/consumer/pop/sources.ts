@@ -1,5 +1,6 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { BrokerError } from '../../errors.js'
+import type { MessageQueue } from '../../message/message-queue.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import type { FetchLimit } from '../queues/fetch-limit.js'
@@ -35,6 +36,8 @@ export class Source {
   inFlight = 0
   /** See `PopResponse.countsReleases`. */
   countsReleases = false
+  /** See `PopResponse.heldAfterMs`. It is set once the group's start is stored behind a proxy. */
+  heldAfterMs: number | undefined
   /** How many of the requests in flight are for zero messages. */
   probes = 0
   /** Whether the broker may hold a request that this member has not cancelled. */
@@ -96,11 +99,23 @@ export class Sources {
     return this.#pin(source)
   }
 
+  /** A receive through a proxy cannot say where to start, and would skip what a queue without an offset has. */
+  async pinBehindProxy(source: Source): Promise<void> {
+    const { startOffset, retryTopic } = this.#member
+    if (source.subscription.topic === retryTopic) return
+    const queues = this.#queuesOf(source)
+    await (source.fromFirstOffset ? startOffset.pinBeginning(queues) : startOffset.pin(queues))
+  }
+
+  #queuesOf({ subscription, brokerName }: Source): MessageQueue[] {
+    return this.#member.queuesOf(subscription.topic).filter(mq => mq.brokerName === brokerName)
+  }
+
   async #pin(source: Source): Promise<void> {
     const member = this.#member
-    const { brokerName, subscription } = source
+    const { subscription } = source
     const { startOffset } = member
-    const queues = member.queuesOf(subscription.topic).filter(mq => mq.brokerName === brokerName)
+    const queues = this.#queuesOf(source)
     if (queues.length === 0) return
     // The heartbeat creates the group on a broker that is new to it.
     if (!startOffset.isStarting) await member.subscriptions.announce()

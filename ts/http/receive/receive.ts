@@ -120,9 +120,9 @@ function thoseThatFit(place: Place, received: readonly Delivered[]): string[] {
 /** It costs them no attempt, except on Apache's broker before 5.5. Never rejects. */
 async function handBack(call: Call, brokers: Brokers, place: Place, unsent: readonly Delivered[]): Promise<void> {
   if (unsent.length === 0) return
-  const settlement = new Settlement(brokers, place)
+  const { receipts } = new Settlement(brokers, place)
   const report = (error: unknown): void => call.shared.report(toError(error), 'handing messages back')
-  await Promise.all(unsent.map(({ delivery }) => settlement.release(delivery).catch(report)))
+  await Promise.all(unsent.map(({ delivery }) => receipts.release(delivery).catch(report)))
 }
 
 /** Some clients cannot post without a body. */

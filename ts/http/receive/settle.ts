@@ -1,11 +1,11 @@
 /** Acknowledges, fails and extends messages by their handles. */
+import type { Delivery } from '../../consumer/pop/receipts.js'
 import { toError } from '../../errors.js'
 import type { Call, Route } from '../call.js'
 import { respond } from '../call.js'
 import { readQuery } from '../parameters.js'
 import { Problem } from '../problem.js'
 import { Brokers } from '../brokers.js'
-import type { Delivery } from './handle.js'
 import { HANDLE_SCHEMA, deliveryOf, handleOf } from './handle.js'
 import { Members } from './members.js'
 import { BODY_SCHEMA, MAX_BODY_BYTES, MAX_HANDLES, readBody } from './settle-body.js'
@@ -61,7 +61,7 @@ export const SETTLE: Route = {
         return settlement.problemOf(error, `topic ${target.topic}`)
       }
     }
-    const acks = body.ack.map(handle => settle(handle, delivery => settlement.ack(delivery)))
+    const acks = body.ack.map(handle => settle(handle, delivery => settlement.receipts.ack(delivery)))
     const fails = body.fail.map(failure =>
       settle(failure.handle, async delivery => {
         const state = await settlement.fail(delivery, failure)
@@ -71,7 +71,7 @@ export const SETTLE: Route = {
     )
     const extensions = body.extend.map(({ handle, invisibleTimeMs }) =>
       settle(handle, async delivery => ({
-        handle: handleOf(place, await settlement.extend(delivery, invisibleTimeMs))
+        handle: handleOf(place, await settlement.receipts.extend(delivery, invisibleTimeMs))
       }))
     )
     const [ack, fail, extend] = await Promise.all([Promise.all(acks), Promise.all(fails), Promise.all(extensions)])
