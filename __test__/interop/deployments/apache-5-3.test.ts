@@ -96,11 +96,7 @@ describe('Apache RocketMQ 5.3.1', () => {
     itSendsAndConsumes('Proxy', () => proxied)
     // It does not take a message with `delayMs` for one of the type DELAY.
     itDeliversTimers('Proxy', () => proxied, { delayTimeSec: 2 })
-    itRefusesPop(
-      'Proxy',
-      () => proxied,
-      /remoting port of Apache's proxy, which has no POP; connect to the name server/
-    )
+    itRefusesPop('Proxy', () => proxied, /serves POP only over gRPC, and this port does not speak gRPC/)
 
     it("disturbs no send of Java's producer, which shares the proxy's connection to the broker", async () => {
       const { at, topic, sending } = await prepareTopic(proxied, 'ProxyShared')

@@ -60,7 +60,12 @@ describe('an Apache 5.5 cluster', () => {
     })
     proxy = await ApacheProxy.start({
       nameServerAddress: nameServer.address,
-      settings: { enableAclRpcHookForClusterMode: true, innerClientAuthenticationCredentials: JSON.stringify(ROOT) }
+      settings: {
+        // The tests of interop/proxy-jobs have a proxy with gRPC.
+        enableRemotingLocalProxyGrpc: false,
+        enableAclRpcHookForClusterMode: true,
+        innerClientAuthenticationCredentials: JSON.stringify(ROOT)
+      }
     })
     admin = new Admin({ ...PATIENT, namesrvAddr: nameServer.address, credentials: ROOT })
     await admin.start()
@@ -127,11 +132,7 @@ describe('an Apache 5.5 cluster', () => {
   describe("through the proxy's remoting port", { concurrency: true }, () => {
     itSendsAndConsumes('Proxy', () => proxied)
     itDeliversTimers('Proxy', () => proxied)
-    itRefusesPop(
-      'Proxy',
-      () => proxied,
-      /remoting port of Apache's proxy, which has no POP; connect to the name server/
-    )
+    itRefusesPop('Proxy', () => proxied, /serves POP only over gRPC, and this port does not speak gRPC/)
 
     it("sends a message with the application's own field priority, which the proxy would reject", async () => {
       const [topic, reports] = [await createTopic(proxied, 'ProxyOwnField'), [] as string[]]

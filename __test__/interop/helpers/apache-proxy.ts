@@ -6,6 +6,7 @@ import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
 import { type ServerProcess, untilReady } from '../../support/servers/server-process.js'
 import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 import { SMALL_HEAP } from './apache-server.js'
 import { PEER_JVM_FLAGS, proxyClassPath } from './java-peer.js'
 
@@ -21,6 +22,9 @@ export interface ApacheProxyOptions {
   /** Further entries of proxy.json. */
   readonly settings?: object
 }
+
+/** The proxy gives up if its first request takes 3 seconds, which a cold JVM on a busy machine may need. */
+const MAX_LAUNCHES = 3
 
 const BENCHMARK_HEAP = ['-Xms1g', '-Xmx1g']
 
@@ -123,8 +127,14 @@ export class ApacheProxy implements ServerProcess {
     })
   }
 
-  #untilListening(): Promise<ApacheProxy> {
-    return untilReady(this, async () => this.#process.output.includes('the proxy listens'))
+  async #untilListening(): Promise<ApacheProxy> {
+    const listens = () => this.#process.output.includes('the proxy listens')
+    for (let launches = 1; launches < MAX_LAUNCHES; launches++) {
+      await until('the proxy listens or exits', () => listens() || !this.#process.running)
+      if (listens()) break
+      this.#process = this.#launch()
+    }
+    return untilReady(this, async () => listens())
   }
 
   /** Kills it. */

@@ -61,6 +61,8 @@ export class ProxiedCluster implements AsyncDisposable {
     await this.admin.start()
     await until('the brokers are registered', async () => (await this.admin.brokers.list()).length === brokers.length)
     if (this.isSecured) await this.#createApp()
+    // The proxy would create this topic itself, but gives up if a busy broker has not registered it within seconds.
+    await this.#createTopic('DefaultHeartBeatSyncerTopic')
     this.proxy = await ApacheProxy.start({
       nameServerAddress: this.nameServer.address,
       requiresTls: this.isSecured,
@@ -93,9 +95,13 @@ export class ProxiedCluster implements AsyncDisposable {
   /** Creates a topic with one queue on each broker, and a group of the same name. */
   async createJobs(topic: string): Promise<void> {
     const name = this.isSecured ? `${NAMESPACE}%${topic}` : topic
+    await this.admin.groups.create(name)
+    await this.#createTopic(name)
+  }
+
+  async #createTopic(name: string): Promise<void> {
     const attributes = { 'message.type': 'NORMAL' }
     await this.admin.topics.create(name, { readQueueNums: 1, writeQueueNums: 1, attributes })
-    await this.admin.groups.create(name)
     const isOnAllBrokers = async () => (await this.admin.topics.route(name))?.queueDatas.length === this.brokers.length
     await until(`${name} has its route`, isOnAllBrokers)
   }

@@ -20,6 +20,11 @@ public final class LoopbackProxy {
     }
 
     public static void main(String[] arguments) throws Exception {
+        // The proxy's other threads would keep the process alive after a failed start.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            System.exit(1);
+        });
         ConfigurationManager.initEnv();
         ConfigurationManager.initConfig();
         ProxyStartup.initThreadPoolMonitor();

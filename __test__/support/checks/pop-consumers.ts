@@ -42,6 +42,7 @@ export interface PopServer {
 /** POP consumers, on our broker, on Apache's, and behind Apache's proxy. Each group has its topic's name. */
 export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 'proxy'): void {
   const isOurs = kind === 'ours'
+  const isProxy = kind === 'proxy'
   const namespace = () => server().consumerAccess?.namespace
   /** An `Admin` takes names with their namespace. */
   const fullName = (name: string) => wrapNamespace(namespace(), name)
@@ -59,7 +60,7 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
   after(() => Promise.all([producer.shutdown(), admin.shutdown()]))
 
   const onRetry = (reason: string) => (isOurs ? reason : undefined)
-  const invisibleFor = (ms: number) => (kind === 'proxy' ? Math.max(ms, PROXY_MIN_INVISIBLE_MS) : ms)
+  const invisibleFor = (ms: number) => (isProxy ? Math.max(ms, PROXY_MIN_INVISIBLE_MS) : ms)
   const common = (consumerGroup: string) =>
     ({
       namesrvAddr: server().nameServerAddress,
@@ -110,11 +111,11 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
       doBeforeRequest: (_address: string, { code }: { code: number }) => void codes.push(code),
       doAfterResponse: () => undefined
     }
-    await using consumer = await simple('PopAck', { rpcHook })
+    // A hook is refused behind the proxy, where it would see no POP requests.
+    await using consumer = await simple('PopAck', isProxy ? {} : { rpcHook })
     const [kept, ...others] = await receive(consumer, 12, invisibleFor(8_000))
     assert.ok((await Promise.all(others.map(message => consumer.ack(message)))).every(Boolean))
-    // The hook sees only remoting requests.
-    if (kind !== 'proxy') assert.equal(codes.filter(code => code === RequestCode.BATCH_ACK_MESSAGE).length, 1)
+    if (!isProxy) assert.equal(codes.filter(code => code === RequestCode.BATCH_ACK_MESSAGE).length, 1)
 
     const [again] = await receive(consumer, 1, invisibleFor(5_000))
     assert.deepEqual([again!.msgId, again!.topic, again!.reconsumeTimes], [kept!.msgId, 'PopAck', 1])
@@ -203,7 +204,8 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
     assert.deepEqual([letter!.failure?.name, letter!.failure?.clientId], ['RangeError', consumer.clientId])
   })
 
-  it("an unacknowledged message of the group's retry topic is redelivered, and then becomes a dead letter", async () => {
+  it("an unacknowledged message of the group's retry topic is redelivered, and then becomes a dead letter", async t => {
+    if (isProxy) return t.skip('the proxy cannot pop a retry topic')
     await topicWith(producer, 'PopReplay', 1, ['a'])
     await using consumer = await simple('PopReplay', { retry: { attempts: 2 }, onError: allow(DELIVERY_LIMIT) })
     await consumer.nack((await receive(consumer, 1))[0]!, { error: new NonRetryableError() })
@@ -291,6 +293,8 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
       ]
     )
     assert.ok(tries[2]![3] - tries[0]![3] >= 2_000, 'timers are precise to a second')
+    // The proxy cannot pop the group's retry topic.
+    if (isProxy) return
     // A replay arrives through the group's retry topic, from which the message is retried as well.
     isFixed = true
     await admin.messages.replay(fullName('PopRetry'), { onlyGroup: true })
