@@ -136,8 +136,8 @@ describe('a job that arrives when nobody can take it', { concurrency: true }, ()
   })
 })
 
-describe("a pop at the remoting port of Apache's proxy", () => {
-  const reason = /topic T from broker a: .* Apache's proxy, which has no POP; connect to the name server/
+describe("a pop at a port of Apache's proxy that has no gRPC", () => {
+  const reason = /Apache's proxy, .* this port does not speak gRPC; set enableRemotingLocalProxyGrpc/
   for (const [what, refusal] of [
     ['with', { remark: 'Cannot invoke "Integer.intValue()" because "PullMessageRequestHeader.getSysFlag()" is null' }],
     ['without', { extFields: { MSG_REGION: '' } }]
@@ -147,7 +147,7 @@ describe("a pop at the remoting port of Apache's proxy", () => {
       proxy.scripts.set(RequestCode.POP_MESSAGE, (request, socket) =>
         socket.write(reply(request, { code: ResponseCode.SYSTEM_ERROR, ...refusal }))
       )
-      const options = { namesrvAddr: proxy.nameServerAddress, onError: allow(/which has no POP/) }
+      const options = { namesrvAddr: proxy.nameServerAddress, mqClientApiTimeout: 500, onError: allow(reason) }
       await using consumer = new SimpleConsumer({ ...options, consumerGroup: 'workers' })
       consumer.subscribe('T')
       await assert.rejects(consumer.start(), { code: 'RMQ_NOT_SUPPORTED', message: reason })
@@ -155,7 +155,7 @@ describe("a pop at the remoting port of Apache's proxy", () => {
       await using gateway = await startGateway(options)
       const { body } = await worker(gateway, 'T', 'callers').poll()
       assert.equal(body.code, 'not-supported')
-      assert.match(body.detail, /proxy has no receiving either, so connect the gateway to the name server/)
+      assert.match(body.detail, /proxy serves receives only over gRPC/)
     })
   }
 })

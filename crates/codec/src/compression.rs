@@ -133,16 +133,6 @@ pub fn decompress(kind: CompressionType, data: &[u8], max_bytes: usize) -> Resul
     Ok(out)
 }
 
-/// [`decompress`] for what gRPC clients call GZIP, which is either gzip or zlib.
-pub fn inflate(data: &[u8], max_bytes: usize) -> Result<Vec<u8>, CompressionError> {
-    const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
-    if data.starts_with(&GZIP_MAGIC) {
-        zlib::gunzip(data, max_bytes)
-    } else {
-        decompress(CompressionType::Zlib, data, max_bytes)
-    }
-}
-
 /// [`decompress`] appending to `out`; on an error `out` is as before.
 pub(crate) fn decompress_into(
     kind: CompressionType,

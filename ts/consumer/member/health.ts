@@ -147,7 +147,7 @@ export async function healthOf(member: GroupMember, signal?: AbortSignal): Promi
 
 /** Probes a broker with the request that a rebalance uses. */
 async function healthOfBroker(
-  { instance, config }: GroupMember,
+  { instance, config, popping }: GroupMember,
   address: string,
   signal: AbortSignal | undefined
 ): Promise<BrokerHealth> {
@@ -155,7 +155,9 @@ async function healthOfBroker(
     instance.health.requireHealthy(address)
     const { consumerGroup } = config
     const { clientIds } = await instance.brokerApi.getMembers(address, consumerGroup, instance.waitOptions(signal))
-    if (clientIds.includes(instance.clientId)) return { address, reached: true, error: undefined }
+    // Over gRPC a member has another id, and the errors of its queues show whether the proxy serves it.
+    const isListed = popping?.isBehindProxy === true || clientIds.includes(instance.clientId)
+    if (isListed) return { address, reached: true, error: undefined }
     const text = `${address} does not list this client in group ${consumerGroup}, so it gets no queues there until a heartbeat is accepted`
     return { address, reached: true, error: new ClientStateError(text) }
   } catch (error) {

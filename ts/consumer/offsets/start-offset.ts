@@ -120,18 +120,6 @@ export class StartOffset {
     }
   }
 
-  /**
-   * Stores the beginning of those queues in which the group has no offset, for a reader that cannot ask for it.
-   *
-   * @throws the first error of a broker or a connection
-   */
-  async pinBeginning(queues: readonly MessageQueue[]): Promise<void> {
-    await mapPaced(queues, async mq => {
-      const beginning = await this.#beginning(mq)
-      if (!(await this.#pins.has(mq))) await this.#pins.write(mq, beginning)
-    })
-  }
-
   /** Forgets the pinned offsets of all other queues. Their topics may be recreated before this member gets them. */
   keepOnly(queues: readonly MessageQueue[]): void {
     if (this.#pinned.size === 0) return

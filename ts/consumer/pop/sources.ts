@@ -99,12 +99,11 @@ export class Sources {
     return this.#pin(source)
   }
 
-  /** A receive through a proxy cannot say where to start, and would skip what a queue without an offset has. */
+  /** A receive through a proxy cannot say where to start. */
   async pinBehindProxy(source: Source): Promise<void> {
-    const { startOffset, retryTopic } = this.#member
-    if (source.subscription.topic === retryTopic) return
-    const queues = this.#queuesOf(source)
-    await (source.fromFirstOffset ? startOffset.pinBeginning(queues) : startOffset.pin(queues))
+    if (source.subscription.topic === this.#member.retryTopic) return
+    const { storeStart } = await import('./proxy/offsets.js')
+    await storeStart(this.#member, this.#queuesOf(source), source.fromFirstOffset)
   }
 
   #queuesOf({ subscription, brokerName }: Source): MessageQueue[] {

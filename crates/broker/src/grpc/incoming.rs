@@ -5,7 +5,7 @@ use std::fmt::{Display, Write};
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names::validate_lite_topic;
-use rocketmq_codec::compression::{CompressionError, inflate};
+use rocketmq_codec::compression::{CompressionError, CompressionType, decompress};
 use rocketmq_codec::message::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
 
 use super::outgoing::{BORN_HOST, PRIORITY, TRACE_CONTEXT, is_system_property};
@@ -80,7 +80,7 @@ fn plain_body<'a>(core: &Core, message: &'a Message, system: &SystemProperties) 
     let too_large =
         || Status::new(Code::MessageBodyTooLarge, format!("the body is larger than maxMessageSize ({limit} bytes)"));
     let body = if system.body_encoding() == Encoding::Gzip && !message.body.is_empty() {
-        Cow::Owned(inflate(&message.body, limit).map_err(|error| match error {
+        Cow::Owned(decompress(CompressionType::Zlib, &message.body, limit).map_err(|error| match error {
             CompressionError::TooLarge { .. } => too_large(),
             error => Status::new(Code::MessageCorrupted, format!("the body is not GZIP: {error}")),
         })?)

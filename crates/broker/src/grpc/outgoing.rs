@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
 use rocketmq_broker_core::names::DLQ_GROUP_TOPIC_PREFIX;
-use rocketmq_codec::compression::{self, CompressionType};
+use rocketmq_codec::compression;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{MessageRecord, decode_record};
 
@@ -109,8 +109,6 @@ fn resource(name: &str) -> Resource {
 fn plain_body(buffer: &Bytes, record: &MessageRecord<'_>) -> Result<Bytes, compression::CompressionError> {
     Ok(match compression::from_sys_flag(record.sys_flag)? {
         None => buffer.slice_ref(record.body),
-        // Apache's proxy stores gzip under this flag.
-        Some(CompressionType::Zlib) => compression::inflate(record.body, MAX_BODY_BYTES)?.into(),
         Some(kind) => compression::decompress(kind, record.body, MAX_BODY_BYTES)?.into(),
     })
 }

@@ -9,6 +9,9 @@ use libdeflater::{CompressionLvl, Compressor};
 
 use super::{CompressionError, CompressionType, at_least, next_room};
 
+/// No zlib stream begins with these bytes.
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
 thread_local! {
     /// Inflating state is tens of kilobytes; one per thread serves all bodies.
     static INFLATE: RefCell<Decompress> = RefCell::new(Decompress::new(true));
@@ -32,6 +35,10 @@ pub(super) fn compress(data: &[u8], level: i32, scratch: &mut Vec<u8>) -> Result
 }
 
 pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
+    // Apache's proxy stores the gzip of gRPC clients under the flag of zlib.
+    if data.starts_with(&GZIP_MAGIC) {
+        return gunzip(data, max_bytes, out);
+    }
     let start = out.len();
     INFLATE.with_borrow_mut(|state| {
         state.reset(true);
@@ -59,8 +66,8 @@ pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Re
     })
 }
 
-pub(super) fn gunzip(data: &[u8], max_bytes: usize) -> Result<Vec<u8>, CompressionError> {
-    let mut out = Vec::new();
-    MultiGzDecoder::new(data).take((max_bytes as u64).saturating_add(1)).read_to_end(&mut out).map_err(malformed)?;
-    if out.len() > max_bytes { Err(CompressionError::TooLarge { max: max_bytes }) } else { Ok(out) }
+fn gunzip(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
+    let mut decoder = MultiGzDecoder::new(data).take((max_bytes as u64).saturating_add(1));
+    let length = decoder.read_to_end(out).map_err(malformed)?;
+    if length > max_bytes { Err(CompressionError::TooLarge { max: max_bytes }) } else { Ok(()) }
 }

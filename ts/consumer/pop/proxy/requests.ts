@@ -1,14 +1,12 @@
 /** POP over gRPC, which is the only way in which Apache's proxy serves it. Only a client behind a proxy loads this. */
-import { maxOffset } from '../../../client/queue-queries.js'
 import { ConfigError, NotSupportedError, ProtocolError } from '../../../errors.js'
-import { MessageQueue } from '../../../message/message-queue.js'
 import { DEAD_LETTER_PREFIX } from '../../../message/topics.js'
 import { pauseInBackground } from '../../../timers.js'
-import { RemoteBrokerOffsetStore } from '../../offsets/broker-store.js'
 import type { Change, PopRequest, PopResponse } from '../requests.js'
 import { isReadInOrder } from '../requests.js'
 import type { GroupContext, ProxyCheckpoint, Receipt } from '../transport.js'
 import { PROXY_POLL_MS } from '../transport.js'
+import { waitingRetries } from './offsets.js'
 import type { Field } from './protobuf.js'
 import { Decoded } from './protobuf.js'
 import { receivedOf } from './records.js'
@@ -29,6 +27,8 @@ export class ProxyRequests {
   readonly #group: Field
   /** The group's limit that was last compared with the consumer's own. */
   #checkedMaxAttempts = 0
+  /** By broker, how many messages were last seen waiting in the group's retry topic. */
+  readonly #waitingRetries = new Map<string, number>()
 
   constructor(context: GroupContext, address: string) {
     this.#context = context
@@ -129,7 +129,7 @@ export class ProxyRequests {
   async #receive(request: PopRequest): Promise<Delivered> {
     const { brokerName, subscription, maxMessages } = request
     const { topic } = subscription
-    if (topic === this.#context.retryTopic) await this.#checkNoneWaitInRetryTopic(request)
+    if (topic === this.#context.retryTopic) await this.#reportWaitingRetries(request)
     // The proxy would hold even a receive of no messages.
     if (maxMessages === 0 || topic === this.#context.retryTopic) return NOTHING
     const invisibleTime = Math.max(request.invisibleTimeMs, MIN_INVISIBLE_TIME_MS)
@@ -161,21 +161,20 @@ export class ProxyRequests {
   }
 
   /**
-   * Replayed dead letters and the retries of pull mode wait in the group's retry topic. The proxy would pop it with
+   * Replays with `onlyGroup` and the retries of pull mode wait in the group's retry topic. The proxy would pop it with
    * checkpoints, which stop redelivery on Apache's broker for all groups (see `isReadInOrder`).
    */
-  async #checkNoneWaitInRetryTopic({ brokerName, pollMs }: PopRequest): Promise<void> {
-    const { instance, config, report, retryTopic } = this.#context
+  async #reportWaitingRetries({ brokerName, pollMs }: PopRequest): Promise<void> {
+    const { report, retryTopic } = this.#context
     if (pollMs > 0) await pauseInBackground(PROXY_POLL_MS)
-    const mq = new MessageQueue(retryTopic, brokerName, 0)
-    const offsets = new RemoteBrokerOffsetStore(instance, config.consumerGroup, report, true)
-    const [end, offset] = await Promise.all([maxOffset(instance, mq, undefined), offsets.read(mq)])
-    const waiting = end.toNumber() - Math.max(0, offset)
-    if (waiting <= 0) return
-    throw new NotSupportedError(
+    const waiting = await waitingRetries(this.#context, brokerName)
+    const isNews = waiting > (this.#waitingRetries.get(brokerName) ?? 0)
+    this.#waitingRetries.set(brokerName, waiting)
+    if (!isNews) return
+    const text =
       `${waiting} replayed or retried messages wait in ${retryTopic} on broker ${brokerName}, which Apache's proxy ` +
-        `${this.#session.address} cannot pop; run a member of the group that connects to the name server behind it`
-    )
+      `${this.#session.address} cannot pop; run the group in PULL mode once, or connect a member to the name server`
+    report(new NotSupportedError(text), `receiving topic ${retryTopic}`)
   }
 
   async #ackOfTopic(

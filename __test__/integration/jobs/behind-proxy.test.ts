@@ -1,0 +1,284 @@
+/** POP over gRPC, behind a stand-in for Apache's proxy. The interop tests have the real one. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { encode } from '../../../ts/consumer/pop/proxy/protobuf.js'
+import {
+  type Admin,
+  LiteTopicConsumer,
+  type Producer,
+  type Server,
+  SimpleConsumer,
+  startGateway,
+  startServer
+} from '../../../ts/index.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { LISTENER_FAILURE, OUTAGE, allow } from '../../support/background-errors.js'
+import {
+  type ConsumerOptions,
+  TestConsumer,
+  numbered,
+  sendTexts,
+  startAdmin,
+  startProducer
+} from '../../support/clients/clients.js'
+import { storedIn } from '../../support/clients/stored.js'
+import { FakeGrpc, delivery, framed } from '../../support/fakes/fake-grpc.js'
+import { FakeProxy } from '../../support/fakes/fake-proxy.js'
+import { worker } from '../../support/gateway-worker.js'
+import { until } from '../../support/until.js'
+
+let server: Server
+let producer: Producer
+let admin: Admin
+
+before(async () => {
+  server = await startServer({ grpcPort: 0 })
+  producer = await startProducer(server)
+  admin = await startAdmin(server)
+})
+
+after(async () => {
+  await Promise.all([producer.shutdown(), admin.shutdown()])
+  await server[Symbol.asyncDispose]()
+})
+
+/** The group has the name of its topic. */
+function startWorker(proxy: FakeProxy, options: ConsumerOptions): Promise<TestConsumer> {
+  return TestConsumer.start(proxy, { consumeMode: 'POP', consumerGroup: options.topic, ...options })
+}
+
+async function startSimple(proxy: FakeProxy, topic: string, onError = allow()): Promise<SimpleConsumer> {
+  const consumer = new SimpleConsumer({
+    namesrvAddr: proxy.nameServerAddress,
+    consumerGroup: topic,
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+    onError
+  })
+  consumer.subscribe(topic)
+  await consumer.start()
+  return consumer
+}
+
+function untilDead(group: string) {
+  return until('the dead letter is stored', async () => (await storedIn(admin, `%DLQ%${group}`))[0])
+}
+
+describe('a worker behind a proxy', () => {
+  it('gets a job with its fields, and is healthy', async () => {
+    const fields = { tags: 'a', keys: ['k', 'l'], orderingKey: 'o', properties: { größe: '€' } }
+    const sent = await producer.send({ topic: 'fields', body: 'x'.repeat(300_000), ...fields })
+    await using proxy = await FakeProxy.start(server)
+    await using consumer = await startWorker(proxy, { topic: 'fields' })
+    const job = await until('the job runs', () => consumer.received[0])
+    const [stored] = await storedIn(admin, 'fields')
+    assert.deepEqual(
+      [job.topic, job.msgId, job.tags, job.keys, job.orderingKey, job.getProperty('größe'), job.body.length],
+      ['fields', sent.msgId, 'a', 'k l', 'o', '€', 300_000]
+    )
+    assert.deepEqual([job.bornTimestamp, job.storeTimestamp], [stored!.bornTimestamp, stored!.storeTimestamp])
+    assert.equal((await consumer.consumer.health()).healthy, true)
+  })
+
+  it('leaves the group on the remoting port, and stays out of its heartbeats', async () => {
+    await admin.topics.create('one-protocol')
+    await using proxy = await FakeProxy.start(server)
+    await using _ = await startWorker(proxy, { topic: 'one-protocol', heartbeatBrokerInterval: 20 })
+    assert.ok(proxy.requests.some(({ code }) => code === RequestCode.UNREGISTER_CLIENT))
+    proxy.requests.length = 0
+    const { body } = await until('a heartbeat arrives', () =>
+      proxy.requests.find(r => r.code === RequestCode.HEART_BEAT)
+    )
+    assert.doesNotMatch(body.toString(), /one-protocol/)
+  })
+
+  it('stores where a new group starts before its first receive', async () => {
+    await producer.send({ topic: 'start', body: 'waiting' })
+    await using grpc = await FakeGrpc.start()
+    await using proxy = await FakeProxy.start(server)
+    proxy.grpcAddress = grpc.address
+    let commits: string[] | undefined
+    grpc.onReceive = () => {
+      const updates = proxy.requests.filter(({ code }) => code === RequestCode.UPDATE_CONSUMER_OFFSET)
+      commits ??= updates.map(({ extFields }) => extFields['commitOffset']!)
+    }
+    await using _ = await startWorker(proxy, { topic: 'start' })
+    assert.deepEqual(await until('it receives', () => commits), ['0', '0', '0', '0'])
+  })
+
+  it('retries a job, and makes it a dead letter with its reason', async () => {
+    await producer.send({ topic: 'failing', body: 'job' })
+    await using proxy = await FakeProxy.start(server)
+    const attempts: number[] = []
+    await using _ = await startWorker(proxy, {
+      topic: 'failing',
+      retry: { attempts: 3, backoff: 10 },
+      onError: allow(LISTENER_FAILURE),
+      listener: ([job]) => {
+        attempts.push(job!.reconsumeTimes)
+        throw new Error('no luck')
+      }
+    })
+    assert.equal((await untilDead('failing')).failure?.message, 'no luck')
+    assert.deepEqual(attempts, [0, 1, 2])
+  })
+
+  it("reports attempts above the group's limit, and keeps to that limit", async () => {
+    await producer.send({ topic: 'limited', body: 'job' })
+    await admin.groups.create('limited', { retryMaxTimes: 1 })
+    await using proxy = await FakeProxy.start(server)
+    const reports: string[] = []
+    await using _ = await startWorker(proxy, {
+      topic: 'limited',
+      retry: { attempts: 5, backoff: 10 },
+      onError: error => reports.push(error.message),
+      listener: () => Promise.reject(new Error('no luck'))
+    })
+    assert.equal((await untilDead('limited')).failure?.message, 'no luck')
+    assert.match(reports[0]!, /allows 5 attempts, .* after 2; raise retryMaxTimes of group limited to 4/)
+    assert.equal(reports.filter(text => text === 'no luck').length, 2)
+  })
+
+  it('runs every job although its connections are cut', async () => {
+    const jobs = numbered('job', 300)
+    await sendTexts(producer, 'cut', jobs)
+    await using proxy = await FakeProxy.start(server)
+    let calls = 0
+    await using consumer = await startWorker(proxy, {
+      topic: 'cut',
+      invisibleTimeMs: 10_000,
+      pullTimeDelayMillsWhenException: 10,
+      onError: allow(OUTAGE),
+      listener: () => void (++calls % 100 === 0 && proxy.cut())
+    })
+    const done = (): Set<string> => new Set(consumer.received.map(({ body }) => body.toString()))
+    await until('all have run', () => done().size === jobs.length, { timeoutMs: 60_000 })
+  })
+
+  it('reports the replays that it cannot receive', async () => {
+    await admin.topics.create('replayed')
+    await admin.topics.create('%RETRY%replayed', { queues: 1 })
+    await producer.send({ topic: '%RETRY%replayed', body: 'replay' })
+    await using proxy = await FakeProxy.start(server)
+    const reports: string[] = []
+    await using _ = await startWorker(proxy, { topic: 'replayed', onError: error => reports.push(error.message) })
+    assert.match(await until('it reports', () => reports[0]), /^1 replayed or retried messages wait in %RETRY%replayed/)
+  })
+
+  it('is refused at the start with what the proxy cannot do', async () => {
+    await admin.topics.create('refused')
+    await admin.topics.create('%DLQ%other')
+    await using proxy = await FakeProxy.start(server)
+    const rpcHook = { doBeforeRequest() {}, doAfterResponse() {} }
+    for (const [options, message] of [
+      [{ invisibleTimeMs: 9_999 }, /invisibleTimeMs of at least 10000, not 9999/],
+      [{ topic: '%DLQ%other', consumerGroup: 'refused' }, /would count the attempts of the group that failed/],
+      [{ rpcHook }, /rpcHook has no effect/]
+    ] as const) {
+      const started = startWorker(proxy, { topic: 'refused', onError: allow(/NotSupportedError/), ...options })
+      await assert.rejects(started, { code: 'RMQ_NOT_SUPPORTED', message })
+    }
+    const lite = new LiteTopicConsumer({
+      namesrvAddr: proxy.nameServerAddress,
+      consumerGroup: 'lite',
+      topic: 'refused',
+      onError: allow(/NotSupportedError/)
+    })
+    lite.registerMessageListener(() => undefined)
+    await assert.rejects(lite.start(), { code: 'RMQ_NOT_SUPPORTED', message: /that of Apache's proxy/ })
+  })
+})
+
+describe('a simple consumer and the gateway behind a proxy', () => {
+  it('hide a message for less time than a receive allows', async () => {
+    await producer.send({ topic: 'brief', body: 'job' })
+    await using proxy = await FakeProxy.start(server)
+    await using consumer = await startSimple(proxy, 'brief')
+    const [first] = await consumer.receive({ invisibleTimeMs: 1_000 })
+    const [second] = await consumer.receive({ waitMs: 8_000 })
+    assert.deepEqual([first?.reconsumeTimes, second?.reconsumeTimes], [0, 1])
+    assert.deepEqual([await consumer.ack(first!), await consumer.ack(second!)], [false, true])
+  })
+
+  it('settle by a handle that another gateway has handed out', async () => {
+    await producer.send({ topic: 'http', body: 'job' })
+    await using proxy = await FakeProxy.start(server)
+    await using receiving = await startGateway({ namesrvAddr: proxy.nameServerAddress })
+    await using settling = await startGateway({ namesrvAddr: proxy.nameServerAddress })
+    const { next } = worker(receiving, 'http', 'http')
+    const { settle } = worker(settling, 'http', 'http')
+    const extended = await settle({ extend: [{ handle: (await next()).handle, invisibleTimeMs: 60_000 }] })
+    const retried = await settle({ fail: [{ handle: extended.body.extend[0].handle, delayMs: 0 }] })
+    assert.equal(retried.body.fail[0].state, 'retrying')
+    const { handle, attempt } = await next()
+    assert.equal(attempt, 2)
+    assert.equal((await settle({ fail: [{ handle, deadLetter: true }] })).body.fail[0].state, 'dead')
+    assert.equal((await untilDead('http')).body.toString(), 'job')
+  })
+})
+
+describe('the gRPC of a proxy', () => {
+  async function scripted(...topics: string[]) {
+    for (const topic of topics) await admin.topics.create(topic)
+    const grpc = await FakeGrpc.start()
+    const proxy = await FakeProxy.start(server)
+    proxy.grpcAddress = grpc.address
+    async function close(): Promise<void> {
+      await proxy[Symbol.asyncDispose]()
+      await grpc[Symbol.asyncDispose]()
+    }
+    return { grpc, proxy, [Symbol.asyncDispose]: close }
+  }
+
+  it('keeps no workers from a busy source by holding the pop of a drained one', async () => {
+    await using scene = await scripted('drained', 'busy')
+    const left = new Map([
+      ['drained', 2],
+      ['busy', 100]
+    ])
+    scene.grpc.onReceive = ({ topic, batchSize, respond }) => {
+      const count = Math.min(batchSize, left.get(topic)!)
+      left.set(topic, left.get(topic)! - count)
+      if (count > 0) respond(delivery(numbered(topic, count, left.get(topic))))
+    }
+    await using consumer = await startWorker(scene.proxy, { topic: 'drained', consumeThreadMax: 1 })
+    consumer.consumer.subscribe('busy', '*')
+    await until('all jobs are acknowledged', () => scene.grpc.acked.length === 102, { timeoutMs: 5_000 })
+  })
+
+  it('is told the settings again after an internal error', async () => {
+    await using scene = await scripted('forgotten')
+    const announcements = (): number => scene.grpc.calls.filter(method => method === 'Telemetry').length
+    const forgotten = framed(encode([[1, [[1, 50001]]]]))
+    scene.grpc.onReceive = ({ respond }) => respond(announcements() < 2 ? forgotten : delivery(['job']))
+    await using consumer = await startSimple(scene.proxy, 'forgotten', allow(/gRPC code 50001/))
+    assert.equal((await consumer.receive())[0]?.body.toString(), 'job')
+  })
+
+  it('gives the next receive() what has arrived after the last one', async () => {
+    await using scene = await scripted('late')
+    await using consumer = await startSimple(scene.proxy, 'late')
+    const held = new Promise<(bytes: Buffer) => void>(resolve => (scene.grpc.onReceive = r => resolve(r.respond)))
+    assert.deepEqual(await consumer.receive({ waitMs: 0 }), [])
+    ;(await held)(delivery(['job']))
+    // Beyond the second after which a broker's message would have been handed back.
+    await new Promise(resolve => setTimeout(resolve, 1_500))
+    assert.equal((await consumer.receive({ waitMs: 0 }))[0]?.body.toString(), 'job')
+  })
+
+  const tooLong = Buffer.from([0, 4, 0, 0, 0])
+  for (const [what, bytes, message] of [
+    ['is too long', tooLong, /has more than 67108864 bytes/],
+    ['is compressed', Buffer.from([1, 0, 0, 0, 0]), /compressed gRPC message/],
+    ['is malformed', framed(Buffer.from([10, 200])), /is malformed/],
+    ['has no status', Buffer.alloc(0), /sent no status/],
+    ['has more messages than were asked for', delivery(['a', 'b']), /sent 2 messages for 1/]
+  ] as const) {
+    it(`fails a receive whose response ${what}`, async () => {
+      const topic = what.replaceAll(' ', '-')
+      await using scene = await scripted(topic)
+      scene.grpc.onReceive = ({ respond }) => respond(bytes)
+      await using consumer = await startSimple(scene.proxy, topic, allow(message))
+      await assert.rejects(consumer.receive(), { code: 'RMQ_PROTOCOL', message })
+    })
+  }
+})

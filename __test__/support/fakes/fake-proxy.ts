@@ -1,0 +1,94 @@
+/** One port in front of our server that behaves as Apache's proxy: remoting without POP, and gRPC. */
+import { once } from 'node:events'
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
+import type { Server } from '../../../ts/index.js'
+import type { NativeFrame } from '../../../ts/native.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { rawCommand } from '../clients/raw-command.js'
+import { FakeServer, reply } from './fake-server.js'
+
+const ANSWERED = new Set<number>([
+  RequestCode.HEART_BEAT,
+  RequestCode.UNREGISTER_CLIENT,
+  RequestCode.CHECK_CLIENT_CONFIG
+])
+/** Sends, pulls, offsets, members and locks. */
+const FORWARDED = new Set([10, 11, 14, 15, 29, 30, 31, 36, 38, 41, 42, 310, 320])
+
+const portOf = (address: string): number => Number(address.split(':')[1])
+
+export class FakeProxy {
+  /** The remoting requests that have arrived. */
+  readonly requests: NativeFrame[] = []
+  /** Where gRPC connections go. */
+  grpcAddress: string
+  readonly #server: Server
+  readonly #front = createServer(socket => this.#accept(socket))
+  readonly #sockets = new Set<Socket>()
+  #remoting!: FakeServer
+
+  private constructor(server: Server) {
+    this.#server = server
+    this.grpcAddress = server.grpcAddress!
+  }
+
+  /** @param server has a `grpcPort` */
+  static async start(server: Server): Promise<FakeProxy> {
+    const proxy = new FakeProxy(server)
+    proxy.#remoting = await FakeServer.start((request, socket) => {
+      proxy.requests.push(request)
+      proxy.#respond(request).then(
+        fields => socket.write(reply(request, { version: 0, ...fields })),
+        () => socket.destroy()
+      )
+    })
+    await once(proxy.#front.listen(0, '127.0.0.1'), 'listening')
+    return proxy
+  }
+
+  get nameServerAddress(): string {
+    return `127.0.0.1:${(this.#front.address() as AddressInfo).port}`
+  }
+
+  /** Ends all connections, as a restart does. */
+  cut(): void {
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.cut()
+    await new Promise(resolve => this.#front.close(resolve))
+    await this.#remoting[Symbol.asyncDispose]()
+  }
+
+  #accept(socket: Socket): void {
+    this.#sockets.add(socket)
+    socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket))
+    socket.setNoDelay(true).once('data', first => {
+      const isGrpc = first.toString('latin1', 0, 3) === 'PRI'
+      const inner = connect(portOf(isGrpc ? this.grpcAddress : this.#remoting.address), '127.0.0.1')
+      inner.setNoDelay(true).on('error', () => socket.destroy())
+      socket.on('close', () => inner.destroy())
+      inner.write(first)
+      socket.pipe(inner).pipe(socket)
+    })
+  }
+
+  async #respond({ code, extFields, body }: NativeFrame): Promise<Partial<NativeFrame>> {
+    const { nameServerAddress, brokerAddress } = this.#server
+    if (ANSWERED.has(code)) return {}
+    if (code === RequestCode.POP_MESSAGE) {
+      return { code: ResponseCode.SYSTEM_ERROR, remark: 'PullMessageRequestHeader.getSysFlag() is null' }
+    }
+    const isRoute = code === RequestCode.GET_ROUTEINFO_BY_TOPIC
+    if (!isRoute && !FORWARDED.has(code)) return { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED }
+    const response = await rawCommand(portOf(isRoute ? nameServerAddress : brokerAddress), code, extFields, body)
+    const route = (): string => response.body.toString().replaceAll(brokerAddress, this.nameServerAddress)
+    return {
+      code: response.code,
+      remark: response.remark ?? '',
+      extFields: { ...response.extFields },
+      body: isRoute ? Buffer.from(route()) : response.body
+    }
+  }
+}
