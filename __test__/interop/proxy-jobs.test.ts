@@ -194,6 +194,22 @@ describe("behind Apache's proxy, with two brokers", () => {
       assert.deepEqual([String(message?.body), message?.reconsumeTimes], ['late', 0])
     })
 
+    // Such a dead letter names the broker's retry topic as its origin.
+    it('a dead letter that the proxy has made itself is replayed to its topic', async () => {
+      const topic = 'ProxyLetter'
+      await cluster.createJobs(topic)
+      await cluster.admin.groups.update(topic, { retryMaxTimes: 0 })
+      await sendTo(0, topic, ['crashes'])
+      await using consumer = await startSimple(topic)
+      const [first] = await receive(consumer, 1)
+      await consumer.changeInvisibleTime(first!, 0)
+      const next = receive(consumer, 1)
+      await until('it is a dead letter', () => cluster.admin.messages.countDeadLetters(topic))
+      await cluster.admin.messages.replay(topic)
+      const [replayed] = await next
+      assert.deepEqual([replayed?.topic, String(replayed?.body), replayed?.reconsumeTimes], [topic, 'crashes', 0])
+    })
+
     it('refuses at the start an invisible time that the proxy would refuse', async () => {
       const topic = 'TooShort'
       await cluster.createJobs(topic)

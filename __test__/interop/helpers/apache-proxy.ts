@@ -25,6 +25,7 @@ export interface ApacheProxyOptions {
 
 /** The proxy gives up if its first request takes 3 seconds, which a cold JVM on a busy machine may need. */
 const MAX_LAUNCHES = 3
+const START_MS = 180_000
 
 const BENCHMARK_HEAP = ['-Xms1g', '-Xmx1g']
 
@@ -130,7 +131,7 @@ export class ApacheProxy implements ServerProcess {
   async #untilListening(): Promise<ApacheProxy> {
     const listens = () => this.#process.output.includes('the proxy listens')
     for (let launches = 1; launches < MAX_LAUNCHES; launches++) {
-      await until('the proxy listens or exits', () => listens() || !this.#process.running)
+      await until('the proxy listens or exits', () => listens() || !this.#process.running, { timeoutMs: START_MS })
       if (listens()) break
       this.#process = this.#launch()
     }

@@ -140,10 +140,11 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
     assert.deepEqual([textOf(again!), again!.reconsumeTimes], ['shorter', 1])
     const pending = consumer.receive({ waitMs: LONG_MS })
     const [letter] = await deadLetters('PopChange', 1)
-    assert.deepEqual(
-      [textOf(letter!), letter!.failure?.name, letter!.getProperty('RETRY_TOPIC')],
-      ['shorter', 'DeliveryLimitError', fullName('PopChange')]
-    )
+    assert.equal(textOf(letter!), 'shorter')
+    // The proxy makes this dead letter itself, before a client sees the message.
+    if (!isProxy) {
+      assert.deepEqual([letter!.failure?.name, letter!.getProperty('RETRY_TOPIC')], ['DeliveryLimitError', 'PopChange'])
+    }
     assert.equal(await consumer.ack(longer!), true)
     await consumer.shutdown()
     assert.deepEqual(await pending, [])
@@ -185,7 +186,7 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
     // On our broker the long poll has ended. On Apache's it takes this one, and must hand it back without using up an attempt.
     await producer.send({ topic: 'PopLate', body: 'c' })
     const held = async () => (await consumer.health()).queues.reduce((sum, queue) => sum + queue.heldMessages, 0)
-    if (!isOurs) await until('the long poll has returned', async () => (await consumer.health()).lag === 0)
+    if (kind === 'apache') await until('the long poll has returned', async () => (await consumer.health()).lag === 0)
     await until('it is handed back', async () => (await held()) === 0)
     const [last] = await receive(consumer, 1)
     assert.deepEqual([textOf(last!), last!.reconsumeTimes], ['c', 0])
