@@ -1,7 +1,7 @@
 /** POP over gRPC, behind a stand-in for Apache's proxy. The interop tests have the real one. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { encode } from '../../../ts/consumer/pop/proxy/protobuf.js'
+import { encode } from '../../../ts/consumer/grpc/protobuf.js'
 import {
   type Admin,
   LiteTopicConsumer,
@@ -156,7 +156,7 @@ describe('a worker behind a proxy', () => {
 
   it('reports the replays that it cannot receive', async () => {
     await admin.topics.create('replayed')
-    await admin.topics.create('%RETRY%replayed', { queues: 1 })
+    await admin.topics.create('%RETRY%replayed', { readQueueNums: 1, writeQueueNums: 1 })
     await producer.send({ topic: '%RETRY%replayed', body: 'replay' })
     await using proxy = await FakeProxy.start(server)
     const reports: string[] = []
@@ -183,7 +183,7 @@ describe('a worker behind a proxy', () => {
       topic: 'refused',
       onError: allow(/NotSupportedError/)
     })
-    lite.registerMessageListener(() => undefined)
+    lite.eachMessage(() => undefined)
     await assert.rejects(lite.start(), { code: 'RMQ_NOT_SUPPORTED', message: /that of Apache's proxy/ })
   })
 })

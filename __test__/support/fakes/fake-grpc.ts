@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type ServerHttp2Session, type ServerHttp2Stream, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
-import { Decoded, type Field, encode } from '../../../ts/consumer/pop/proxy/protobuf.js'
+import { Decoded, type Field, encode } from '../../../ts/consumer/grpc/protobuf.js'
 
 export const OK: Field = [1, [[1, 20000]]]
 const SETTINGS: Field = [

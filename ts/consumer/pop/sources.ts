@@ -102,7 +102,7 @@ export class Sources {
   /** A receive through a proxy cannot say where to start. */
   async pinBehindProxy(source: Source): Promise<void> {
     if (source.subscription.topic === this.#member.retryTopic) return
-    const { storeStart } = await import('./proxy/offsets.js')
+    const { storeStart } = await import('./proxy-offsets.js')
     await storeStart(this.#member, this.#queuesOf(source), source.fromFirstOffset)
   }
 

@@ -1,18 +1,12 @@
 /** The one way by which a group receives messages and settles them, directly at a broker or through Apache's proxy. */
-import type { Subscriptions } from '../subscription/subscriptions.js'
-import type { SendBackContext } from '../member/send-back.js'
-import type { ProxyRequests } from './proxy/requests.js'
+import type { Receipt } from '../grpc/records.js'
+import type { GroupContext } from '../grpc/session.js'
+import type { ProxyRequests } from './proxy-requests.js'
 import type { Change, PopCheckpoint, PopRequest, PopResponse } from './requests.js'
 import { PopRequests, ProxyRefusal } from './requests.js'
 
 /** The proxy holds every receive that finds nothing for this long, even one that asks for no wait. */
 export const PROXY_POLL_MS = 5_000
-
-/** What the proxy needs to settle a delivery. The handle is never parsed, because a cloud's may differ from Apache's. */
-export interface Receipt {
-  readonly handle: string
-  readonly messageId: string
-}
 
 /** The messages that one receive through a proxy took from one queue. */
 export interface ProxyCheckpoint extends Pick<
@@ -39,11 +33,6 @@ export interface Settling {
   changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint>
 }
 
-/** A group as its transport sees it. The gateway settles without being a member, so it has no subscriptions. */
-export interface GroupContext extends SendBackContext {
-  readonly subscriptions?: Subscriptions
-}
-
 /** A group's sessions with proxies, by address. */
 export class Proxies {
   readonly #sessions = new Map<string, Promise<ProxyRequests>>()
@@ -60,7 +49,7 @@ export class Proxies {
   at(address: string, context: GroupContext): Promise<ProxyRequests> {
     let session = this.#sessions.get(address)
     if (session === undefined) {
-      session = import('./proxy/requests.js').then(({ ProxyRequests }) => new ProxyRequests(context, address))
+      session = import('./proxy-requests.js').then(({ ProxyRequests }) => new ProxyRequests(context, address))
       this.#sessions.set(address, session)
     }
     return session

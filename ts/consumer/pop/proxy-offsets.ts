@@ -1,14 +1,14 @@
 /** What gRPC does not tell about a group's offsets, and what therefore goes through the proxy's remoting port. */
-import { mapPaced } from '../../../client/paced.js'
-import { pullOnce } from '../../../client/pull-once.js'
-import { BrokerError } from '../../../errors.js'
-import { MessageQueue } from '../../../message/message-queue.js'
-import { PULL_RESULTS } from '../../../remoting/pending-pull.js'
-import { RequestCode } from '../../../remoting/request-code.js'
-import type { GroupMember } from '../../member/group-member.js'
-import { RemoteBrokerOffsetStore } from '../../offsets/broker-store.js'
-import { PROBE_ROOM_BYTES, probeFields } from '../../queues/pull-request.js'
-import type { GroupContext } from '../transport.js'
+import { mapPaced } from '../../client/paced.js'
+import { pullOnce } from '../../client/pull-once.js'
+import { BrokerError } from '../../errors.js'
+import { MessageQueue } from '../../message/message-queue.js'
+import { PULL_RESULTS } from '../../remoting/pending-pull.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import type { GroupMember } from '../member/group-member.js'
+import { RemoteBrokerOffsetStore } from '../offsets/broker-store.js'
+import { PROBE_ROOM_BYTES, probeFields } from '../queues/pull-request.js'
+import type { GroupContext } from '../grpc/session.js'
 
 /**
  * Stores where the group starts in those queues of a topic in which it has no offset. A receive would start near their

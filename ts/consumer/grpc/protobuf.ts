@@ -1,5 +1,5 @@
 /** The two wire types of Protocol Buffers that the messages of POP use: variable integers, and bytes with a length. */
-import { ProtocolError } from '../../../errors.js'
+import { ProtocolError } from '../../errors.js'
 
 const VARINT = 0
 const FIXED_64 = 1

@@ -1,10 +1,9 @@
 /** Turns the messages of a receive into stored records, so that `MessageExt` has one form. */
 import { isIP } from 'node:net'
-import { ProtocolError } from '../../../errors.js'
-import { KEY_SEPARATOR, MessageConst, encodeProperty } from '../../../message/properties.js'
-import { encodeRecord } from '../../../message/record.js'
-import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../../message/sys-flag.js'
-import type { Receipt } from '../transport.js'
+import { ProtocolError } from '../../errors.js'
+import { KEY_SEPARATOR, MessageConst, encodeProperty } from '../../message/properties.js'
+import { encodeRecord } from '../../message/record.js'
+import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import { Decoded } from './protobuf.js'
 
 /** The fields of `Message` and `SystemProperties` in `apache/rocketmq/v2/definition.proto`. */
@@ -40,6 +39,12 @@ const TEXTS: readonly (readonly [string, number])[] = [
   [MessageConst.LITE_TOPIC, SYSTEM.liteTopic],
   ['TRACE_CONTEXT', SYSTEM.traceContext]
 ]
+
+/** What the proxy needs to settle a delivery. The handle is never parsed, because a cloud's may differ from Apache's. */
+export interface Receipt {
+  readonly handle: string
+  readonly messageId: string
+}
 
 export interface Received {
   readonly record: Buffer

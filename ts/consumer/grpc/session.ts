@@ -4,11 +4,12 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { OutgoingHttpHeaders } from 'node:http2'
-import type { SubscriptionData } from '../../../client/heartbeat.js'
-import { ClientStateError, ConnectionError, toError } from '../../../errors.js'
-import { TlsRenewal } from '../../../remoting/tls-renewal.js'
-import { timers } from '../../../timers.js'
-import type { GroupContext } from '../transport.js'
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import { ClientStateError, ConnectionError, toError } from '../../errors.js'
+import { TlsRenewal } from '../../remoting/tls-renewal.js'
+import { timers } from '../../timers.js'
+import type { SendBackContext } from '../member/send-back.js'
+import type { Subscriptions } from '../subscription/subscriptions.js'
 import type { Call } from './connection.js'
 import { Connection, withoutGrpc } from './connection.js'
 import type { Decoded, Field } from './protobuf.js'
@@ -27,6 +28,11 @@ const DEADLINE = '120S'
 const SIMPLE_CONSUMER = 3
 const LANGUAGE_NODE_JS = 8
 const FILTER_TYPE = { TAG: 1, SQL: 2 }
+
+/** A consumer group. The gateway settles without being a member, so it has no subscriptions. */
+export interface GroupContext extends SendBackContext {
+  readonly subscriptions?: Subscriptions
+}
 
 /** What the proxy has replied to the client's settings. */
 export interface GroupSettings {

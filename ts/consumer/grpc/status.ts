@@ -1,6 +1,6 @@
 /** Turns the two kinds of gRPC status into the errors that a broker's refusal would have caused. */
-import { BrokerError, ConnectionError, NotSupportedError } from '../../../errors.js'
-import { RequestCode, ResponseCode } from '../../../remoting/request-code.js'
+import { BrokerError, ConnectionError, NotSupportedError } from '../../errors.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { Decoded } from './protobuf.js'
 
 /** The methods of `apache.rocketmq.v2.MessagingService` that are used, each with the request that it stands for. */

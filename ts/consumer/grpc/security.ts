@@ -4,9 +4,9 @@ import type { OutgoingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { connect, isIP } from 'node:net'
 import { checkServerIdentity, connect as connectTls } from 'node:tls'
-import type { NativeTls } from '../../../native.js'
-import type { SessionCredentials } from '../../../remoting/session-credentials.js'
-import { revealCredentials } from '../../../remoting/session-credentials.js'
+import type { NativeTls } from '../../native.js'
+import type { SessionCredentials } from '../../remoting/session-credentials.js'
+import { revealCredentials } from '../../remoting/session-credentials.js'
 
 /** Begins to connect to `host:port`. */
 export function openSocket(address: string, tls: NativeTls | undefined): Socket {
