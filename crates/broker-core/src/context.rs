@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
+use rocketmq_codec::level::Level;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::{Clock, Unparker};
 use rocketmq_store::{EpochFile, Expiry, MessageStore, RunFile};
@@ -132,6 +133,11 @@ impl Core {
     #[inline]
     pub fn advertised(&self) -> &Advertised {
         self.meta.advertised()
+    }
+
+    /// Records the level of a slave that is about to connect.
+    pub fn note_slave_level(&self, id: i64, level: Level) {
+        self.writer.replicas.note_level(id, level);
     }
 
     /// Whether this broker is the master of its replicas, or has none.

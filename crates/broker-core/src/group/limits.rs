@@ -2,6 +2,8 @@
 //!
 //! The count in flight is that of the checkpoints and orderly batches, so it is rebuilt with them. A message that waits for its retry
 //! does not count: a few failures with a long backoff would stop the group. The rate's window is in memory only.
+//!
+//! A lite group counts its names in flight itself (`lite/batches.rs`), and takes only its rate from here.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -14,6 +16,7 @@ use smol_str::SmolStr;
 use super::Groups;
 use super::rate_window::{Quota, RateWindow};
 use crate::meta::group_limits::GroupLimits;
+use crate::meta::lite::LiteGroup;
 use crate::pipeline::writer::Writer;
 
 type Windows = HashMap<SmolStr, RateWindow>;
@@ -102,14 +105,27 @@ impl Groups {
         Allowance { group, windows, by_in_flight, by_rate, grows_at }
     }
 
+    /// What the rate of a lite group allows; `None` if it has no rate.
+    pub(crate) fn rate_allowance<'a>(&'a self, group: &'a str, limits: GroupLimits) -> Option<Allowance<'a>> {
+        limits.rate_limit.map(|_| self.allowance(group, GroupLimits { max_in_flight: None, ..limits }, None))
+    }
+
+    /// How many names the members of a lite group hold; `None` for any other group.
+    fn names_in_flight(&self, group: &str) -> Option<usize> {
+        let config = self.writer.meta.groups.get(group)?;
+        let parent = LiteGroup::of(&config)?.parent;
+        self.writer.lite.view(|state| Some(state.parents.get(parent)?.groups.get(group)?.batches.in_flight()))
+    }
+
     /// `None` for a group without limits.
     pub(crate) fn limit_report(&self, group: &str) -> Option<LimitReport> {
         let limits = limits_of(&self.writer, group)?;
+        let names_in_flight = self.names_in_flight(group).unwrap_or(0);
         let allowance = self.allowance(group, limits, None);
         // A busy window frees a few messages in every millisecond, which held pops take a moment later.
         let is_rate_used =
             limits.rate_limit.is_some_and(|rate| allowance.by_rate <= Quota::per_second(rate).count / 10);
-        let reached = if allowance.by_in_flight == 0 {
+        let reached = if allowance.by_in_flight <= names_in_flight {
             Some(GroupLimit::MaxInFlight)
         } else {
             is_rate_used.then_some(GroupLimit::RateLimit)
@@ -127,4 +143,11 @@ pub(crate) fn wake_limited(writer: &Writer, group: &str) {
     if limits_of(writer, group).is_some_and(|limits| limits.max_in_flight.is_some()) {
         writer.waiters.serve_group(group);
     }
+}
+
+/// Serves the held pops of a group whose limits may have been raised or removed.
+pub(crate) fn wake_after_change(writer: &Writer, group: &str) {
+    writer.waiters.serve_group(group);
+    writer.lite.call_group(group);
+    writer.waiters.wake_called(&mut Vec::new());
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use smol_str::SmolStr;
 
+use super::batches::Batches;
 use super::topic::LiteTopic;
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
-use crate::meta::order_info::OrderInfo;
 
 /// Above this many ready names, a wildcard group finds the others by a pass over all.
 const MAX_WILDCARD_NAMES: usize = 65_536;
@@ -71,22 +71,14 @@ pub(crate) struct Member {
     pub(crate) last_attempt: Option<(SmolStr, Vec<SmolStr>)>,
 }
 
-/// The messages of one name that a pop has delivered.
-#[derive(Debug)]
-pub(crate) struct Batch {
-    pub(crate) info: OrderInfo,
-    /// The log position of its first message, which its handles have as their start offset.
-    pub(crate) start: i64,
-    /// Its invisible time has passed. It stays for its count of redeliveries.
-    pub(crate) is_overdue: bool,
-}
-
-impl Batch {
-    fn becomes_overdue(&mut self, now_ms: i64) -> bool {
-        let is_due = !self.is_overdue && self.info.blocks_for(None, now_ms).is_none();
-        self.is_overdue |= is_due;
-        is_due
-    }
+/// The limits of a group, as its last pop has found them.
+#[derive(Debug, Default)]
+pub(crate) struct Gate {
+    pub(crate) max_in_flight: Option<usize>,
+    /// While the rate is used up, the uptime at which it allows another message.
+    pub(crate) rate_opens_at: Option<Duration>,
+    /// A pop may be held although its member has names, so it needs a call when there is room again.
+    has_held_back: bool,
 }
 
 #[derive(Debug, Default)]
@@ -102,8 +94,8 @@ pub(crate) struct Group {
     pub(crate) wildcard: Option<Wildcard>,
     /// The names whose offsets are not in the log yet.
     pub(super) unlogged: HashSet<SmolStr>,
-    pub(crate) batches: HashMap<SmolStr, Batch>,
-    names_by_start: HashMap<i64, SmolStr>,
+    pub(crate) batches: Batches,
+    pub(crate) gate: Gate,
 }
 
 impl Group {
@@ -150,7 +142,7 @@ impl Group {
 
     /// Notes that a name may have a message, unless it is closed: then that happens when it opens.
     pub(crate) fn offer(&mut self, name: &SmolStr, called: &mut Vec<u64>) {
-        if self.is_closed(name) {
+        if self.batches.is_closed(name) {
             return;
         }
         match &mut self.wildcard {
@@ -195,8 +187,39 @@ impl Group {
         }
     }
 
+    fn has_room(&self) -> bool {
+        self.gate.rate_opens_at.is_none() && self.gate.max_in_flight.is_none_or(|max| self.batches.in_flight() < max)
+    }
+
+    /// Whether the limits let a pop take another name. If not, [`call_if_room`](Self::call_if_room) calls it later.
+    pub(crate) fn admits(&mut self) -> bool {
+        let has_room = self.has_room();
+        self.gate.has_held_back |= !has_room;
+        has_room
+    }
+
+    /// Calls the pops that a limit has held back, once it allows more.
+    pub(crate) fn call_if_room(&mut self, called: &mut Vec<u64>) {
+        if !self.gate.has_held_back || !self.has_room() {
+            return;
+        }
+        self.gate.has_held_back = false;
+        if let Some(wildcard) = &mut self.wildcard {
+            called.extend(wildcard.inbox.waiting.pop_front());
+            return;
+        }
+        let ready = self.members.values_mut().filter(|member| member.inbox.len() > 0);
+        let mut numbers: Vec<_> = ready.filter_map(|member| member.inbox.waiting.pop_front()).collect();
+        // The oldest pop comes first, so that the members take turns.
+        numbers.sort_unstable();
+        called.extend(numbers);
+    }
+
     /// Whether a pop of a member may find something.
     pub(crate) fn has_names(&mut self, client: &str) -> bool {
+        if !self.admits() {
+            return false;
+        }
         self.wildcard.as_ref().is_some_and(|wildcard| wildcard.unscanned > 0 || wildcard.needs_pass)
             || self.inbox(client).is_some_and(|inbox| inbox.len() > 0)
     }
@@ -213,40 +236,15 @@ impl Group {
         topic.offset(self.number).is_some() || self.subscribers.contains_key(name)
     }
 
-    pub(crate) fn is_closed(&self, name: &str) -> bool {
-        self.batches.get(name).is_some_and(|batch| !batch.is_overdue)
-    }
-
-    /// Returns whether the invisible time of a name's batch has just passed.
-    pub(crate) fn reopen_if_due(&mut self, name: &str, now_ms: i64) -> bool {
-        self.batches.get_mut(name).is_some_and(|batch| batch.becomes_overdue(now_ms))
-    }
-
     /// Offers the names whose invisible time has passed.
     pub(crate) fn reopen_due(&mut self, now_ms: i64, called: &mut Vec<u64>) {
-        let due =
-            self.batches.iter_mut().filter_map(|(name, batch)| batch.becomes_overdue(now_ms).then(|| name.clone()));
-        due.collect::<Vec<_>>().iter().for_each(|name| self.offer(name, called));
-    }
-
-    pub(crate) fn close(&mut self, name: &SmolStr, batch: Batch) {
-        debug_assert!(!self.batches.contains_key(name), "{name} has one batch in flight");
-        self.names_by_start.insert(batch.start, name.clone());
-        self.batches.insert(name.clone(), batch);
-    }
-
-    /// Forgets the batch of a name.
-    pub(crate) fn open(&mut self, name: &str) -> Option<Batch> {
-        self.batches.remove(name).inspect(|batch| drop(self.names_by_start.remove(&batch.start)))
-    }
-
-    pub(crate) fn name_of_batch(&self, start: i64) -> Option<&SmolStr> {
-        self.names_by_start.get(&start)
+        self.batches.open_due(now_ms).iter().for_each(|name| self.offer(name, called));
+        self.call_if_room(called);
     }
 
     /// Forgets what only a master has.
     pub(super) fn resign(&mut self) {
-        (self.wildcard, self.unlogged, self.batches, self.names_by_start) = Default::default();
+        (self.wildcard, self.unlogged, self.batches, self.gate) = Default::default();
         self.members.retain(|_, member| !member.names.is_empty());
         for member in self.members.values_mut() {
             *member = Member { names: std::mem::take(&mut member.names), ..Member::default() };

@@ -5,9 +5,11 @@
 //! broker has a parent, none of this runs.
 
 mod appending;
+pub(crate) mod batches;
 mod checkpoint;
 pub(crate) mod entry;
 pub(crate) mod export;
+pub(crate) mod failures;
 mod following;
 pub(crate) mod group;
 mod life_cycle;
@@ -157,6 +159,14 @@ impl Lite {
     pub(crate) fn forget_deleted(&self) {
         let mut state = self.state.lock();
         state.forget_deleted(&self.store);
+        self.publish(&mut state);
+    }
+
+    /// Calls the held pops of a group, which then read its settings again.
+    pub(crate) fn call_group(&self, group: &str) {
+        let mut state = self.state.lock();
+        let State { parents, called, .. } = &mut *state;
+        parents.values_mut().filter_map(|parent| parent.groups.get_mut(group)).for_each(|it| it.call_all(called));
         self.publish(&mut state);
     }
 

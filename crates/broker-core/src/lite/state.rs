@@ -9,6 +9,7 @@ use rocketmq_store::{Followed, LitePlace, MessageStore, StoreError};
 use smol_str::SmolStr;
 
 use super::entry::{Entry, MAX_NAMES};
+use super::failures::FailureBudget;
 use super::group::Group;
 use super::topic::{LiteTopic, Span};
 use crate::meta::lite::MemberId;
@@ -62,15 +63,14 @@ impl Parent {
         self.group(group);
         self.commit(group, name, offset);
         let group = self.group(group);
-        if let Some(batch) = group.batches.get_mut(name) {
-            (batch.info, batch.is_overdue) = (Default::default(), true);
-        }
+        group.batches.void(name);
         group.offer(name, called);
+        group.call_if_room(called);
     }
 
     fn remove(&mut self, name: &str, called: &mut Vec<u64>) {
         self.topics.swap_remove(name);
-        self.groups.values_mut().for_each(|group| drop(group.open(name)));
+        self.groups.values_mut().for_each(|group| drop(group.batches.remove(name)));
         called.extend(self.readers.remove(name).unwrap_or_default());
     }
 
@@ -99,6 +99,7 @@ pub(crate) struct State {
     pub(crate) arrivals: BTreeMap<i64, (SmolStr, SmolStr)>,
     /// The numbers of the waiters to wake.
     pub(crate) called: Vec<u64>,
+    pub(crate) failures: FailureBudget,
 }
 
 impl State {
@@ -290,12 +291,7 @@ impl State {
                 let end = store.deletions().get(&**name).copied().unwrap_or_default();
                 parent.topics.retain(|_, topic| topic.span.last_position >= end);
                 parent.oldest = Some(end);
-                for group in parent.groups.values_mut() {
-                    let void = group.batches.iter().filter(|(_, batch)| batch.start < end);
-                    for name in void.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-                        group.open(&name);
-                    }
-                }
+                parent.groups.values_mut().for_each(|group| group.batches.remove_before(end));
                 self.called.extend(parent.readers.drain().flat_map(|(_, numbers)| numbers));
             }
         }

@@ -68,14 +68,15 @@ pub fn alter_group_attributes(current: Option<Attributes>, changes: &Attributes)
         group_topics::TOPICS => Ok(()),
         _ => lite::verify_group_attribute(key, value),
     })?;
-    if GroupLimits::of(&attributes).is_some() && attributes.contains_key(lite::BIND_TOPIC) {
-        let (in_flight, rate) = (group_limits::MAX_IN_FLIGHT, group_limits::RATE);
-        return Err(format!("a lite group cannot have {in_flight} or {rate}; limit each of its consumers instead"));
-    }
     if attributes.contains_key(group_topics::TOPICS) && attributes.contains_key(lite::BIND_TOPIC) {
         return Err(format!("a lite group cannot have {}, because it reads its parent only", group_topics::TOPICS));
     }
     Ok(attributes)
+}
+
+/// Whether these are the attributes of a lite group with a limit.
+pub(crate) fn limits_lite_group(attributes: &Attributes) -> bool {
+    GroupLimits::of(attributes).is_some() && attributes.contains_key(lite::BIND_TOPIC)
 }
 
 /// Drops the changes that `current` has already, and that would be refused as a repetition.

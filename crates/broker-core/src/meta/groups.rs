@@ -179,10 +179,10 @@ impl SubscriptionGroupManager {
         self.changed(group, false);
     }
 
-    /// Whether [`SubscriptionGroupManager::update`] would accept the attributes; the error is Apache's remark.
-    pub fn check_attributes(&self, config: &SubscriptionGroupConfig) -> Result<(), String> {
+    /// The attributes that [`SubscriptionGroupManager::update`] would give the group; the error is Apache's remark.
+    pub fn check_attributes(&self, config: &SubscriptionGroupConfig) -> Result<attributes::Attributes, String> {
         let current = self.get(&config.group_name).map(|current| current.attributes.clone());
-        attributes::alter_group_attributes(current, &config.attributes).map(drop)
+        attributes::alter_group_attributes(current, &config.attributes)
     }
 
     /// Whether a consumer of an unknown group creates it from now on.

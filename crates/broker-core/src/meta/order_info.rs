@@ -191,7 +191,7 @@ impl OrderInfo {
         self.redeliveries.get(&offset).copied().unwrap_or(0)
     }
 
-    fn is_attempt(&self, attempt_id: Option<&str>) -> bool {
+    pub(crate) fn is_attempt(&self, attempt_id: Option<&str>) -> bool {
         attempt_id.is_some_and(|id| !id.is_empty()) && self.attempt_id.as_deref() == attempt_id
     }
 

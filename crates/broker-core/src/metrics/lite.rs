@@ -173,8 +173,7 @@ fn measure(core: &Core, viewer: Viewer, parent: &str, count: usize) -> Result<(P
 /// Adds what is in flight, and the times, which take reads.
 fn complete(core: &Core, tally: Tally, parent: &str) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
     let (count, Tally { viewer, mut progress, largest, oldest }) = (tally.largest.limit, tally);
-    let in_flight =
-        |group: &Group| group.batches.values().filter(|it| !it.is_overdue).flat_map(|it| it.info.pending()).count();
+    let in_flight = |group: &Group| group.batches.invisible_messages();
     let in_flight = core.writer.lite.view(|state| state.parents.get(parent)?.groups.get(&*viewer.group).map(in_flight));
     progress.in_flight = (in_flight.unwrap_or(0) as i64).min(progress.lag);
     let info = |(name, span, offset): Lagging| {

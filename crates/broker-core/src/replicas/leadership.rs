@@ -108,6 +108,12 @@ impl Leadership {
         self.set.as_ref().is_some_and(|set| set.awaited().next().is_some() || !set.agreed.eligible.is_empty())
     }
 
+    /// The ids of the slaves that are connected or could be elected; `None` stands for one that has named no id.
+    pub(super) fn slaves(&self) -> impl Iterator<Item = Option<i64>> {
+        let electable = self.set.iter().flat_map(|set| set.awaited().chain(set.agreed.eligible.iter().copied()));
+        self.links.values().map(|link| link.broker_id).chain(electable.map(Some))
+    }
+
     /// Adds a link, which replaces those of the same broker id.
     pub fn open_link(&mut self, key: u64, mut link: Link, at: Moment) {
         debug_assert!(!self.links.contains_key(&key), "the key of a link is not reused");

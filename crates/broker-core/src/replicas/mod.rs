@@ -14,7 +14,7 @@ pub(crate) mod membership;
 mod pace;
 mod standing;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::body::SyncStateSet;
+use rocketmq_codec::level::Level;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Clock;
 use rocketmq_store::MessageStore;
@@ -39,6 +40,9 @@ pub use leadership::{Leadership, Moment, Proposal};
 pub use link::Link;
 use membership::Membership;
 pub use standing::{Assignment, RoleChange, Standing};
+
+/// Slaves whose level is remembered. That is far more than a replica group has.
+const MAX_LEVELS: usize = 1_024;
 
 /// What a slave knows about its master.
 #[derive(Debug, Clone, Default)]
@@ -93,6 +97,8 @@ pub struct Replicas {
     term: AtomicU32,
     are_too_few: AtomicBool,
     contact: Mutex<Option<Contact>>,
+    /// What each slave has announced before its last link, by its id.
+    levels: Mutex<BTreeMap<i64, Level>>,
     state: Mutex<State>,
 }
 
@@ -146,6 +152,7 @@ impl Replicas {
             term: AtomicU32::new(0),
             are_too_few: AtomicBool::new(false),
             contact: Mutex::default(),
+            levels: Mutex::default(),
             state: Mutex::default(),
         }
     }
@@ -163,6 +170,25 @@ impl Replicas {
 
     pub(crate) fn is_leading(&self) -> bool {
         self.state.lock().leadership.is_some()
+    }
+
+    pub(crate) fn note_level(&self, id: i64, level: Level) {
+        let mut levels = self.levels.lock();
+        levels.insert(id, level);
+        if levels.len() > MAX_LEVELS {
+            levels.pop_last();
+        }
+    }
+
+    /// Names a slave that is connected or could be elected, and that is not known to have this level.
+    pub(crate) fn slave_below(&self, level: Level) -> Option<String> {
+        let slaves: Vec<_> = self.state.lock().leadership.as_ref()?.slaves().collect();
+        let levels = self.levels.lock();
+        slaves.into_iter().find_map(|slave| match slave {
+            Some(id) if levels.get(&id) >= Some(&level) => None,
+            Some(id) => Some(format!("replica {id}")),
+            None => Some("a slave".to_owned()),
+        })
     }
 
     /// Records that this master has heard from a slave, or this slave from the master whose tables it follows.

@@ -129,12 +129,17 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         })
     };
     let max_names = fields.max_names.map(|count| count.try_into().unwrap_or_default());
+    let max_per_name = fields.max_per_name.map(|count| usize::try_from(count).unwrap_or_default());
+    if max_per_name == Some(0) {
+        return Err(invalid(format!("maxPerName must be at least 1 in a pop of group {}", excerpt(&pop.group))));
+    }
     let pace = match (max_names, fields.runs_ahead) {
         (None, _) => Pace::AtOnce,
         (Some(_), Some(true)) => Pace::AheadOfAcks,
         (Some(_), _) => Pace::AfterAck,
     };
-    let popper = Popper { client: (&*fields.client_id).into(), has_names: fields.has_names, max_names, pace };
+    let popper =
+        Popper { client: (&*fields.client_id).into(), has_names: fields.has_names, max_names, max_per_name, pace };
     let popped = pop_or_hold(core, pop, popper, &mut session.records, later)?;
     popped.map_or(Ok(()), |popped| write(&popped, &session.records, (serialize_type, opaque), out))
 }
@@ -163,6 +168,10 @@ fn write(
         order_count_info: Some(counts.join(";").into()),
     });
     write_gaps(popped, &mut frame);
+    frame.ext_str("takesTurns", "true");
+    if popped.is_limited {
+        frame.ext_str("isLimited", "true");
+    }
     if !popped.messages.is_empty() {
         let marks = popped.messages.iter().map(|message| if message.is_suspect { '1' } else { '0' });
         frame.ext_str("suspects", &marks.collect::<String>());

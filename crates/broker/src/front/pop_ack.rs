@@ -2,7 +2,7 @@
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::lite::ack::{Attempts, GroupTopic};
+use rocketmq_broker_core::ops::lite::ack::{Attempts, GroupTopic, HandBack};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_broker_core::ops::{ack, lite};
 use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
@@ -83,6 +83,11 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
     let (core, group) = (call.core, &*fields.consumer_group);
     let attempts = fields.used_attempts.map_or(Attempts::of(fields.suspend), Attempts::Used);
     let (renewed, ticket) = match lite_place(core, &fields) {
+        Some(place) if fields.hands_back == Some(true) => {
+            let (used_attempts, failure) = (fields.used_attempts, fields.failure.as_deref());
+            let how = HandBack { wait_ms: invisible_time, used_attempts, failure };
+            lite::ack::hand_back(core, place, &handle, how).map(|changed| (changed, Ticket::default()))
+        }
         Some(place) => lite::ack::change_invisible_time(core, place, &handle, invisible_time, attempts)
             .map(|changed| (changed, Ticket::default())),
         _ if fields.failure.is_some() || fields.failed == Some(true) => {

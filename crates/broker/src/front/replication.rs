@@ -9,7 +9,7 @@ use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::header::CLUSTER_ID_FIELD;
-use rocketmq_codec::level::{BelowFloor, FIELDS_FOR_LEVEL_6, LEVEL_FIELD};
+use rocketmq_codec::level::{BelowFloor, FIELDS_FOR_LEVEL_6, LEVEL_FIELD, Level};
 use rocketmq_codec::operation::{Operation, PART};
 use rocketmq_codec::{FrameWriter, Refusal, excerpt, json, response_code};
 use rocketmq_env::panics::FaultDomain;
@@ -49,10 +49,12 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, request, out, .. }: Ca
 /// Tells this project's slave where to connect, unless that is too old.
 pub(super) fn describe_master(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
     let write = master_fields(front, core)?;
-    if request.ext.get(LEVEL_FIELD).is_some() {
+    let id = field(request, "brokerId")?.parse().map_err(Refusal::system_error)?;
+    let announced = request.ext.get(LEVEL_FIELD).and_then(|text| serde_json::from_str(text).ok());
+    core.note_slave_level(id, announced.unwrap_or(Level::FLOOR));
+    if announced.is_some() {
         return succeed(request, out, write);
     }
-    let id = field(request, "brokerId")?.parse().map_err(Refusal::system_error)?;
     let slot = front.state.relayed.take_slot()?;
     let nodes = front.state.client().map_err(Refusal::system_error)?;
     let name_servers = front.name_server_client.upgrade().ok_or_else(|| core.not_master())?;

@@ -253,7 +253,7 @@ async fn pop_batch(
     let popped = match is_lite {
         true => {
             let (client, pace) = ((&*call.client.id).into(), lite::pop::Pace::AtOnce);
-            let popper = lite::pop::Popper { client, has_names: false, max_names: None, pace };
+            let popper = lite::pop::Popper { client, has_names: false, max_names: None, max_per_name: None, pace };
             lite::pop::pop_or_hold(&call.grpc.core, request, popper, &mut records, later)
         }
         false => pop_or_hold(&call.grpc.core, request, &mut records, later),

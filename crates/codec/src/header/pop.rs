@@ -65,6 +65,8 @@ headers! {
         has_names: bool = "hasNames" or false,
         /// Not Apache's: the member can start this many names at once, and takes the messages of each one after the other.
         max_names: Option<i32> = "maxNames",
+        /// Not Apache's: the most messages of one name.
+        max_per_name: Option<i32> = "maxPerName",
         /// Not Apache's: the member waits for an acknowledgement only after the messages that the response marks in
         /// `suspects`.
         runs_ahead: Option<bool> = "runsAhead",
@@ -101,7 +103,7 @@ headers! {
     }
 
     /// Request header of ACK_MESSAGE (200051), `AckMessageRequestHeader.java`. CHANGE_MESSAGE_INVISIBLETIME (200053) adds the last
-    /// six fields.
+    /// seven fields.
     pub struct AckMessageRequestHeader<'a> {
         /// Consumer group.
         consumer_group: Cow<'a, str> = "consumerGroup",
@@ -127,6 +129,8 @@ headers! {
         renews: Option<bool> = "renews",
         /// The attempts that a message of a lite topic has used in all. It overrides `suspend`. An extension too.
         used_attempts: Option<i32> = "usedAttempts",
+        /// The member gives back this message of a lite topic, and the later ones of its batch. An extension too.
+        hands_back: Option<bool> = "handsBack",
     }
 
     /// Response header of 200053, `ChangeInvisibleTimeResponseHeader.java`: the fields of the new handle.

@@ -13,6 +13,7 @@ use super::removal::{remove_groups, remove_topics_before};
 use super::retention::purge_log_before;
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::group::limits::wake_after_change;
 use crate::meta::journal::Key;
 use crate::meta::versions::{Item, SeenGroups, Version};
 
@@ -191,8 +192,7 @@ impl<'a> Catalog<'a> {
             Item::Group(name) => {
                 let Some(config) = theirs.groups.get(name) else { return Ok(false) };
                 meta.groups.adopt(name, Some((*config).clone()), meta.groups.forbidden_of(name));
-                // A limit may have been raised or removed.
-                self.core.waiters.serve_group(name);
+                wake_after_change(&self.core.writer, name);
             }
             Item::Mode(group, topic) => {
                 let has_parents = meta.topics.contains(topic) && meta.groups.get(group).is_some();

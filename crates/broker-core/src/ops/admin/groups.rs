@@ -4,11 +4,13 @@
 use std::sync::Arc;
 
 use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_codec::level::Level;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::catalog::Edit;
 use crate::context::Core;
-use crate::meta::attributes::drop_those_in_effect;
+use crate::group::limits::wake_after_change;
+use crate::meta::attributes::{Attributes, drop_those_in_effect, limits_lite_group};
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
 use crate::meta::versions::Item;
@@ -27,7 +29,8 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<SubscriptionGroupConfig>, then:
         names::validate_group(&config.group_name)
             .map_err(|remark| Refusal::new(response_code::INVALID_PARAMETER, remark))?;
         limits::check_queues(&names::retry_topic(&config.group_name), config.retry_queue_nums.max(0))?;
-        core.meta.groups.check_attributes(config).map_err(Refusal::system_error)?;
+        let attributes = core.meta.groups.check_attributes(config).map_err(Refusal::system_error)?;
+        check_replicas_can_limit(core, &config.group_name, &attributes)?;
     }
     core.writer.check_confirmable()?;
     let changed: Vec<_> = configs.iter().map(|config| config.group_name.clone()).collect();
@@ -35,10 +38,23 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<SubscriptionGroupConfig>, then:
         core.meta.groups.update(config).map_err(Refusal::system_error)?;
     }
     edit.changed();
-    // A limit may have been raised or removed.
-    changed.iter().for_each(|group| core.waiters.serve_group(group));
+    changed.iter().for_each(|group| wake_after_change(&core.writer, group));
     core.meta.groups.when_written(core.writer.confirming(creation.until(then)));
     Ok(())
+}
+
+/// Refuses the first limit of a lite group while a replica could become the master that would ignore it.
+fn check_replicas_can_limit(core: &Core, group: &str, attributes: &Attributes) -> Result<(), Refusal> {
+    let is_limited_already = core.meta.groups.get(group).is_some_and(|current| limits_lite_group(&current.attributes));
+    if is_limited_already || !limits_lite_group(attributes) {
+        return Ok(());
+    }
+    let Some(slave) = core.writer.replicas.slave_below(Level::LIMITS_LITE_GROUPS) else { return Ok(()) };
+    Err(Refusal::system_error(format_args!(
+        "broker {} cannot limit group {group}: a lite group can have limits only once all replicas enforce them, and \
+         {slave} runs an earlier release or has not connected yet; upgrade or start it first",
+        core.meta.config().broker_name
+    )))
 }
 
 /// Forbids a group to read a topic, or allows it again.

@@ -6,9 +6,11 @@ use rocketmq_store::LitePlace;
 use smol_str::SmolStr;
 
 use crate::context::Core;
+use crate::lite::batches::Batch;
 use crate::lite::group::Group;
-use crate::lite::state::State;
+use crate::lite::state::{Parent, State};
 use crate::meta::lite::LiteGroup;
+use crate::meta::order_info::OrderInfo;
 use crate::ops::pop::check_invisible_time;
 use crate::pipeline::delivery::read_record;
 
@@ -34,8 +36,10 @@ fn group_in<'s>(state: &'s State, group: &str, parent: &str) -> Option<&'s Group
 
 /// The lite topic of a handle that this broker has written whole.
 pub(crate) fn name_of(core: &Core, group: &str, parent: &str, handle: &ReceiptHandle<'_>) -> Result<SmolStr, Refusal> {
-    let known =
-        core.writer.lite.serve(|state| group_in(state, group, parent)?.name_of_batch(handle.start_offset).cloned())?;
+    let known = core
+        .writer
+        .lite
+        .serve(|state| group_in(state, group, parent)?.batches.name_at(handle.start_offset).cloned())?;
     if let Some(name) = known {
         return Ok(name);
     }
@@ -56,7 +60,7 @@ pub(crate) fn name_of(core: &Core, group: &str, parent: &str, handle: &ReceiptHa
 pub(crate) fn is_in_flight(core: &Core, group: &str, parent: &str, handle: &ReceiptHandle<'_>) -> bool {
     core.writer.lite.view(|state| {
         let batch =
-            group_in(state, group, parent).and_then(|of| of.batches.get(of.name_of_batch(handle.start_offset)?));
+            group_in(state, group, parent).and_then(|of| of.batches.get(of.batches.name_at(handle.start_offset)?));
         batch.is_some_and(|batch| batch.info.pop_time == handle.pop_time)
     })
 }
@@ -90,35 +94,41 @@ pub fn ack(
         };
         let number = of_parent.group(group).number;
         let committed = of_parent.topics[&*name].start(number);
-        let (next, is_done) = match of_parent.group(group).batches.get_mut(&name) {
+        let batches = &mut of_parent.group(group).batches;
+        let acked = match batches.get(&name) {
             Some(batch) if batch.info.pop_time != handle.pop_time || offset < committed => return Ok(()),
-            Some(batch) => {
-                let next = batch.info.ack(offset).ok_or_else(|| {
-                    let remark = format!("offset {offset} is not in the last batch of lite topic {name} of {parent}");
-                    Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
-                })?;
-                // A finished batch stays while it knows of suspects that it was too short to include.
-                (next, batch.info.pending().next().is_none() && !batch.info.has_suspect_from(next))
-            }
+            Some(_) => batches.change(&name, now_ms, |batch| ack_in(batch, offset)).flatten(),
             // A restart or a failover has lost the batch.
-            None if offset == committed && handle.visible_at() > now_ms => (offset + 1, true),
+            None if offset == committed && handle.visible_at() > now_ms => Some((offset + 1, true)),
             None => return Ok(()),
         };
+        let (next, is_done) = acked.ok_or_else(|| {
+            let remark = format!("offset {offset} is not in the last batch of lite topic {name} of {parent}");
+            Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
+        })?;
         of_parent.commit(group, &name, next);
         let has_more = next < of_parent.topics[&*name].span.next;
         let of_group = of_parent.group(group);
         if is_done {
-            of_group.open(&name);
+            of_group.batches.remove(&name);
         }
         if has_more {
-            of_group.reopen_if_due(&name, now_ms);
             of_group.offer(&name, called);
         }
+        of_group.call_if_room(called);
         Ok(())
     });
     drop(no_pops);
     core.waiters.wake_called(&mut Vec::new());
     outcome?
+}
+
+/// Returns where the group continues, and whether the batch can go; `None` if the message is not in the batch.
+fn ack_in(batch: &mut Batch, offset: i64) -> Option<(i64, bool)> {
+    let next = batch.info.ack(offset)?;
+    batch.failure.take_if(|failure| failure.offset == offset);
+    // A finished batch stays while it knows of suspects that it was too short to include.
+    Some((next, batch.info.pending().next().is_none() && !batch.info.has_suspect_from(next)))
 }
 
 /// What the next delivery of a message does to its count of attempts.
@@ -149,24 +159,102 @@ pub fn change_invisible_time<'a>(
     attempts: Attempts,
 ) -> Result<ReceiptHandle<'a>, Refusal> {
     check_invisible_time(invisible_time)?;
-    let (name, now_ms) = (SmolStr::from(name), core.clock.now_ms());
-    core.writer.lite.serve(|state| {
-        let State { parents, called, .. } = state;
+    let (name, offset, now_ms) = (SmolStr::from(name), handle.queue_offset, core.clock.now_ms());
+    core.writer.lite.serve(|State { parents, called, .. }| {
         let Some(group) = parents.get_mut(parent).and_then(|parent| parent.groups.get_mut(group)) else { return };
-        let Some(batch) = group.batches.get_mut(&name).filter(|batch| batch.info.pop_time == handle.pop_time) else {
-            return;
-        };
-        if let Attempts::Used(used) = attempts {
-            batch.info.count_attempts(handle.queue_offset, used);
-        }
-        let suspend = !matches!(attempts, Attempts::OneMore);
-        batch.info.change_invisible_time(handle.queue_offset, invisible_time, suspend, now_ms);
-        batch.is_overdue = false;
-        if group.reopen_if_due(&name, now_ms) {
-            group.offer(&name, called);
-        }
+        change_held(group, &name, handle, now_ms, called, |batch| {
+            if let Attempts::Used(used) = attempts {
+                batch.info.count_attempts(offset, used);
+            }
+            let suspend = !matches!(attempts, Attempts::OneMore);
+            batch.info.change_invisible_time(offset, invisible_time, suspend, now_ms);
+        });
     })?;
     core.waiters.wake_called(&mut Vec::new());
+    Ok(handle_after(handle, invisible_time, now_ms))
+}
+
+/// How a member gives back the rest of a batch. All of it is about the first of those messages.
+#[derive(Debug, Clone, Copy)]
+pub struct HandBack<'a> {
+    /// For how many milliseconds its lite topic stays closed.
+    pub wait_ms: i64,
+    /// The attempts that it has used in all. Without them the count stays.
+    pub used_attempts: Option<i32>,
+    /// Why it has failed. Without it an earlier failure stays.
+    pub failure: Option<&'a str>,
+}
+
+/// Takes back a message and the later ones of its batch, and returns its new handle. While the lite topic waits, it is
+/// not in flight.
+pub fn hand_back<'a>(
+    core: &Core,
+    GroupTopic { group, parent, name }: GroupTopic<'_>,
+    handle: &ReceiptHandle<'a>,
+    HandBack { wait_ms, used_attempts, failure }: HandBack<'_>,
+) -> Result<ReceiptHandle<'a>, Refusal> {
+    check_invisible_time(wait_ms)?;
+    let (name, offset, now_ms) = (SmolStr::from(name), handle.queue_offset, core.clock.now_ms());
+    core.writer.lite.serve(|State { parents, called, failures, .. }| {
+        let Some(parent) = parents.get_mut(parent) else { return };
+        restore_lost_batch(parent, group, &name, handle, now_ms);
+        let Some(group) = parent.groups.get_mut(group) else { return };
+        change_held(group, &name, handle, now_ms, called, |batch| {
+            if let Some(used) = used_attempts {
+                batch.info.count_attempts(offset, used);
+            }
+            if let Some(text) = failure {
+                // The former one goes first, so that its room counts.
+                batch.failure = None;
+                batch.failure = failures.keep(offset, text);
+            }
+            batch.take_back(offset, wait_ms, now_ms);
+        });
+    })?;
+    core.waiters.wake_called(&mut Vec::new());
+    Ok(handle_after(handle, wait_ms, now_ms))
+}
+
+/// A restart or a failover loses the batches. A valid handle of a name's next message stands for one, as in [`ack`].
+fn restore_lost_batch(parent: &mut Parent, group: &str, name: &SmolStr, handle: &ReceiptHandle<'_>, now_ms: i64) {
+    let Some((group, topic)) = parent.groups.get_mut(group).zip(parent.topics.get(&**name)) else { return };
+    let is_next = handle.queue_offset == topic.start(group.number) && handle.queue_offset < topic.span.next;
+    if group.batches.get(name).is_none() && is_next && handle.visible_at() > now_ms {
+        let info = OrderInfo::new(&[handle.queue_offset], None, handle.pop_time, handle.invisible_time, now_ms);
+        // The position of any of the name's messages tells its batch from the others.
+        group.batches.insert(name, Batch::new(info, topic.span.last_position), now_ms);
+    }
+}
+
+/// Edits the batch of a handle if its member still has that message, and calls the pops that may now find something.
+fn change_held(
+    group: &mut Group,
+    name: &SmolStr,
+    handle: &ReceiptHandle<'_>,
+    now_ms: i64,
+    called: &mut Vec<u64>,
+    edit: impl FnOnce(&mut Batch),
+) {
+    let is_held = |batch: &Batch| batch.info.pop_time == handle.pop_time && batch.is_with_member(handle.queue_offset);
+    if group.batches.get(name).is_some_and(is_held) {
+        group.batches.change(name, now_ms, edit);
+        group.offer(name, called);
+        group.call_if_room(called);
+    }
+}
+
+fn handle_after<'a>(handle: &ReceiptHandle<'a>, invisible_time: i64, now_ms: i64) -> ReceiptHandle<'a> {
     let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
-    Ok(ReceiptHandle { invisible_time, ..*handle })
+    ReceiptHandle { invisible_time, ..*handle }
+}
+
+/// Whether a lite group has yet to acknowledge the message at a position of the log.
+pub(crate) fn is_unfinished(core: &Core, group: &str, place: LitePlace<'_>, position: i64) -> Result<bool, Refusal> {
+    core.writer.lite.serve(|state| {
+        let Some(parent) = state.parents.get(place.parent) else { return false };
+        let Some(topic) = parent.topics.get(place.name) else { return false };
+        let next = parent.groups.get(group).map_or(topic.span.first, |group| topic.start(group.number));
+        // A lite topic that has expired begins again with the same offsets.
+        topic.span.first_position <= position && next <= place.offset
+    })
 }

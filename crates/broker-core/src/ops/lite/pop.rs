@@ -13,11 +13,15 @@ use super::wait_for_call;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::gaps::Gap;
+use crate::group::limits::Allowance;
 use crate::group::{ReadAccess, attempts};
-use crate::lite::group::{Batch, Wildcard};
+use crate::lite::batches::Batch;
+use crate::lite::failures::KeptFailure;
+use crate::lite::group::{Group, Wildcard};
 use crate::lite::reading::{Limits, Read, Stop};
 use crate::lite::state::{Parent, State};
 use crate::lite::topic::Span;
+use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
 pub use crate::meta::order_info::Pace;
@@ -39,6 +43,8 @@ pub struct Popper {
     pub has_names: bool,
     /// How many names it can start at once.
     pub max_names: Option<usize>,
+    /// The most messages of one name, which is at least one.
+    pub max_per_name: Option<usize>,
     /// How it goes through the messages of a name.
     pub pace: Pace,
 }
@@ -49,6 +55,7 @@ struct LitePop {
     client: SmolStr,
     has_names: bool,
     max_names: Option<usize>,
+    max_per_name: Option<usize>,
     pace: Pace,
 }
 
@@ -57,12 +64,12 @@ struct LitePop {
 pub fn pop_or_hold(
     core: &Arc<Core>,
     request: PopRequest,
-    Popper { client, has_names, max_names, pace }: Popper,
+    Popper { client, has_names, max_names, max_per_name, pace }: Popper,
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     check_amounts(&request)?;
-    let pop = LitePop { request, client, has_names, max_names, pace };
+    let pop = LitePop { request, client, has_names, max_names, max_per_name, pace };
     let hold = |pop: LitePop| {
         let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
         Held::new(core, interest, HeldPop { pop, number, respond: later() })
@@ -95,35 +102,52 @@ pub fn pop_or_hold(
 impl LitePop {
     /// The caller wakes the waiters that were called.
     fn once(&self, core: &Core, may_block: bool, records: &mut Vec<u8>) -> Result<Outcome<Popped>, Refusal> {
-        let (PopRequest { group, max_messages, invisible_time, .. }, parent) = (&self.request, self.request.topic());
+        let (PopRequest { group, invisible_time, .. }, parent) = (&self.request, self.request.topic());
         let (lite, reader) = (&core.writer.lite, check_read(core, group, parent)?);
         let _exclusive = core.groups.pop_locks.lock(group, parent);
-        let pop_time = lite.serve(|state| self.begin(core, state, &reader))??;
+        let group_limits = GroupLimits::of(&reader.group.attributes);
+        let rate = group_limits.and_then(|limits| core.groups.rate_allowance(group, limits));
+        let max_messages = self.request.max_messages.min(rate.as_ref().map_or(usize::MAX, Allowance::count));
+        // Under a rate, the later messages of a turn would start at other times than those at which they were counted.
+        let max_per_name = if rate.is_some() { 1 } else { self.max_per_name.unwrap_or(usize::MAX) };
+        let pop_time = lite.serve(|state| {
+            let gate = &mut state.parent(parent).0.group(group).gate;
+            gate.max_in_flight = group_limits.and_then(|limits| limits.max_in_flight);
+            gate.rate_opens_at = rate.as_ref().and_then(|rate| rate.grows_at);
+            self.begin(core, state, &reader)
+        })??;
         let mut popped = Popped {
             pop_time,
             invisible_time: *invisible_time,
             revive_queue_id: ORDERLY_REVIVE_QUEUE,
+            is_limited: group_limits.is_some(),
             ..Popped::default()
         };
         let (recent_from, mut names, mut missing) = ((!may_block).then(|| recent_from(core)), Vec::new(), 0);
         let mut outcome = Ok(Stop::Done);
         let max_bytes = self.request.max_bytes();
         records.clear();
-        while popped.messages.len() < *max_messages && records.len() < max_bytes && matches!(outcome, Ok(Stop::Done)) {
-            let Some((name, span, offset)) = lite.serve(|state| self.next_name(core, state, &names))? else { break };
-            let limits = Limits { count: max_messages - popped.messages.len(), bytes: max_bytes, recent_from };
+        while popped.messages.len() < max_messages && records.len() < max_bytes && matches!(outcome, Ok(Stop::Done)) {
+            let Some((name, span, offset)) = lite.serve(|state| self.next_name(state, &names))? else { break };
+            let count = max_per_name.min(max_messages - popped.messages.len());
+            let limits = Limits { count, bytes: max_bytes, recent_from };
             let read = lite.reader(parent, &name, span).read(offset, limits, records);
             let (found, is_full) = read.as_ref().map_or((0, false), |it| (it.messages.len(), it.is_full));
             if let Some(count) = read.as_ref().ok().map(|read| read.missing).filter(|count| *count > 0) {
                 core.groups.gaps.keep(group, Gap::in_lite_topic(parent, &name, offset..offset + count));
                 missing += count;
             }
-            lite.serve(|state| self.take(state, (&name, span, offset), read.as_ref().ok(), &mut popped))?;
+            lite.serve(|state| self.take(state, (&name, span, offset), read.as_ref().ok(), &mut popped, records))?;
             names.extend((found > 0).then_some(name));
             outcome = read.map(|read| if read.stop == Stop::Old && found == 0 { Stop::Old } else { Stop::Done });
             if is_full || self.max_names.is_some_and(|max| names.len() >= max.max(1)) {
                 break;
             }
+        }
+        if let Some(rate) = rate
+            && !popped.messages.is_empty()
+        {
+            rate.spend(popped.messages.len(), core.clock.uptime());
         }
         lite.serve(|state| self.end(state, names, pop_time))?;
         if missing > 0 {
@@ -162,18 +186,22 @@ impl LitePop {
             let remark = format!("member {} of group {} has no lite topics here", self.client, self.request.group);
             return Err(Refusal::new(response_code::SUBSCRIPTION_NOT_EXIST, remark));
         }
-        // Its client has not got the response.
         let repeated = member.last_attempt.take_if(|(id, _)| Some(&*id) == self.request.attempt_id.as_ref());
-        if let Some(((_, names), inbox)) = repeated.zip(group.inbox(&self.client)) {
-            names.iter().for_each(|name| inbox.push(name, called));
+        let now_ms = core.clock.now_ms();
+        if let Some((attempt_id, names)) = repeated {
+            names.iter().for_each(|name| take_back_undelivered(group, name, &attempt_id, now_ms, called));
         }
-        Ok(core.clock.now_ms())
+        group.reopen_due(now_ms, called);
+        Ok(now_ms)
     }
 
     /// The next name that is open and has a message, with the group's offset there.
-    fn next_name(&self, core: &Core, state: &mut State, taken: &[SmolStr]) -> Option<(SmolStr, Span, i64)> {
+    fn next_name(&self, state: &mut State, taken: &[SmolStr]) -> Option<(SmolStr, Span, i64)> {
         let (Parent { topics, groups, .. }, called) = state.parent(self.request.topic());
         let group = groups.get_mut(&self.request.group)?;
+        if !group.admits() {
+            return None;
+        }
         loop {
             // On every turn, so that busy names cannot keep the others out.
             let mut offered = 0;
@@ -193,10 +221,7 @@ impl LitePop {
             let name = group.inbox(&self.client)?.pop()?;
             let is_own = group.wildcard.is_some() || group.subscribers(&name).contains(&self.client);
             let Some(topic) = topics.get(&*name).filter(|_| is_own && !taken.contains(&name)) else { continue };
-            if let Some(batch) = group.batches.get_mut(&name)
-                && batch.info.blocks_for(self.request.attempt_id.as_deref(), core.clock.now_ms()).is_some()
-            {
-                batch.is_overdue = false;
+            if group.batches.is_closed(&name) {
                 continue;
             }
             let offset = topic.start(group.number);
@@ -213,6 +238,7 @@ impl LitePop {
         (name, span, offset): (&SmolStr, Span, i64),
         read: Option<&Read>,
         popped: &mut Popped,
+        records: &mut Vec<u8>,
     ) {
         let (parent_name, group_name) = (self.request.topic(), &*self.request.group);
         if let Some(Read { stop: Stop::Unconfirmed(position), .. }) = read {
@@ -231,11 +257,13 @@ impl LitePop {
             }
             return;
         };
-        let previous = group.open(name).map(|batch| batch.info).unwrap_or_default();
+        let (previous, failure) =
+            group.batches.remove(name).map(|batch| (batch.info, batch.failure)).unwrap_or_default();
         let offsets: Vec<_> = read.messages.iter().map(|message| message.offset).collect();
         let PopRequest { attempt_id, invisible_time, .. } = &self.request;
         let info = OrderInfo::new(&offsets, attempt_id.as_deref(), popped.pop_time, *invisible_time, popped.pop_time);
         let info = info.taken_at(self.pace).after(&previous);
+        let taken_before = popped.messages.len();
         popped.messages.extend(read.messages.iter().map(|message| PoppedMessage {
             record: message.record.clone(),
             reconsume_times: info.redeliveries(message.offset),
@@ -247,7 +275,12 @@ impl LitePop {
             queue_offset: message.offset,
             physical_offset: message.position,
         }));
-        group.close(name, Batch { info, start: first.position, is_overdue: false });
+        if let Some(failure) = &failure {
+            add_failure(failure, &mut popped.messages[taken_before..], records);
+        }
+        let mut batch = Batch::new(info, first.position);
+        batch.failure = failure;
+        group.batches.insert(name, batch, popped.pop_time);
     }
 
     fn end(&self, state: &mut State, names: Vec<SmolStr>, pop_time: i64) {
@@ -257,6 +290,30 @@ impl LitePop {
             (member.consumed_ms, member.last_attempt) = (pop_time, self.request.attempt_id.clone().zip(Some(names)));
             group.pass_turn(&self.client, called);
         }
+    }
+}
+
+/// Opens a name that a pop has taken whose response the client has not got. That uses no attempt.
+fn take_back_undelivered(group: &mut Group, name: &SmolStr, attempt_id: &str, now_ms: i64, called: &mut Vec<u64>) {
+    group.batches.change(name, now_ms, |batch| {
+        let first = batch.info.pending().next();
+        if let Some(first) = first
+            && batch.info.is_attempt(Some(attempt_id))
+        {
+            batch.take_back(first, 0, now_ms);
+        }
+    });
+    group.offer(name, called);
+}
+
+/// Writes a failure into the record of its message, if that is among `messages`. They are the last in `records`.
+fn add_failure(failure: &KeptFailure, messages: &mut [PoppedMessage], records: &mut Vec<u8>) {
+    let mut from_failed = messages.iter_mut().skip_while(|message| message.queue_offset != failure.offset);
+    let Some(failed) = from_failed.next() else { return };
+    let (old_end, new_end) = (failed.record.end, failure.write_into(records, failed.record.clone()));
+    failed.record.end = new_end;
+    for PoppedMessage { record, .. } in from_failed {
+        *record = record.start - old_end + new_end..record.end - old_end + new_end;
     }
 }
 

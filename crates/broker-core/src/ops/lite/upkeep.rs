@@ -20,6 +20,8 @@ use crate::services::runner::Attempt;
 
 /// How long an ack may be missing from the log, and how much later than asked a name may open.
 const ROUND: Duration = Duration::from_millis(100);
+/// A round comes early for a rate, but not sooner than this, because each one appends to the log.
+const SHORTEST_ROUND: Duration = Duration::from_millis(10);
 const MEMBER_CHECK: Duration = Duration::from_secs(1);
 
 pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration> + use<> {
@@ -44,13 +46,24 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
             core.writer.lite.serve(|state| drop_silent_members(&core, state))?;
             members_checked_at = now;
         }
-        core.writer.lite.serve(|State { parents, called, .. }| {
-            let groups = parents.values_mut().flat_map(|parent| parent.groups.values_mut());
-            groups.for_each(|group| group.reopen_due(core.clock.now_ms(), called));
-        })?;
+        let pause = core.writer.lite.serve(|state| open_due(&core, state))?;
         core.waiters.wake_called(&mut Vec::new());
-        Ok(log(&core).map(|_| ROUND)?)
+        Ok(log(&core).map(|_| pause)?)
     }
+}
+
+/// Opens the names and rates whose time has come, and returns the time until the next round.
+fn open_due(core: &Core, State { parents, called, .. }: &mut State) -> Duration {
+    let (now, mut pause) = (core.clock.uptime(), ROUND);
+    for group in parents.values_mut().flat_map(|parent| parent.groups.values_mut()) {
+        if let Some(opens_at) = group.gate.rate_opens_at {
+            // A rate that opens now is likely to be used up again at once.
+            pause = pause.min(opens_at.saturating_sub(now));
+        }
+        group.gate.rate_opens_at.take_if(|opens_at| *opens_at <= now);
+        group.reopen_due(core.clock.now_ms(), called);
+    }
+    pause.max(SHORTEST_ROUND)
 }
 
 /// Appends the offsets that have changed.
@@ -143,7 +156,7 @@ fn count_unread<'g>(
     unread: &mut BTreeMap<&'g str, i64>,
 ) -> bool {
     let Some(topic) = parent.topics.get(name).filter(|topic| topic.span.last_position < position) else { return false };
-    if parent.groups.values().any(|group| group.is_closed(name)) {
+    if parent.groups.values().any(|group| group.batches.is_closed(name)) {
         return false;
     }
     let follows = |(is_wildcard, group): &&(bool, String)| {

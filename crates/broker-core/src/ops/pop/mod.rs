@@ -59,6 +59,8 @@ pub struct Popped {
     pub messages: Vec<PoppedMessage>,
     /// What the group has missed since a member was last told, if the request asks for that.
     pub gaps: Vec<Gap>,
+    /// Whether its group is a lite group with limits.
+    pub is_limited: bool,
 }
 
 /// One message of a pop.

@@ -4,7 +4,7 @@
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
-use rocketmq_store::{IndexKey, StoreError};
+use rocketmq_store::{IndexKey, LitePlace, StoreError};
 
 use super::{MAX_RESPONSE_BYTES, by_offset};
 use crate::context::Core;
@@ -12,7 +12,7 @@ use crate::error::store_error;
 use crate::group::retries;
 use crate::message::origin::Origin;
 use crate::names;
-use crate::ops::spent;
+use crate::ops::{lite, spent};
 
 /// One record.
 #[derive(Debug)]
@@ -101,6 +101,12 @@ pub(crate) fn is_outstanding(core: &Core, topic: &str, group: &str, id: &str) ->
     }
     let id = IndexKey::Unique(id);
     let is_unfinished = |record: &[u8]| {
+        let parts = RecordParts::of(record).map_err(Refusal::system_error)?;
+        if let Some(place) = LitePlace::of(&parts)
+            && lite::ack::is_lite_group(core, group)
+        {
+            return lite::ack::is_unfinished(core, group, place, parts.physical_offset());
+        }
         let (record, _) = decode_record(record, false).map_err(Refusal::system_error)?;
         Ok(record.topic != names::dlq_topic(group)
             && spent::is_unfinished(core, &record, Some(group)).map_err(store_error)?)

@@ -29,8 +29,8 @@ pub(super) fn check_properties(template: &Template) -> Result<(), String> {
         }
         let mut text = String::new();
         properties::append(&mut text, key, value);
-        let is_plain =
-            ParsedProperties { priority: None, ..ParsedProperties::of(&text) } == ParsedProperties::default();
+        let is_plain = ParsedProperties { priority: None, is_lite: false, ..ParsedProperties::of(&text) }
+            == ParsedProperties::default();
         let is_set_later = [name::UNIQ_KEY, name::SCHEDULE, name::SCHEDULE_DUE_MS, name::SCHEDULE_MISSED];
         if !is_plain
             || !Setter::Producer.may_set(key)

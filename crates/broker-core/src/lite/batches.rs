@@ -1,0 +1,215 @@
+//! The batches of a lite group. Each closes its name while a member has it, or while it waits after a hand-back.
+//!
+//! Every change goes through [`Batches::change`], which derives the count in flight and the order by due time from the
+//! batch itself. So no count can leak, and no step walks all batches while the clock moves forward.
+
+use std::collections::{BTreeSet, HashMap};
+
+use smol_str::SmolStr;
+
+use super::failures::KeptFailure;
+use crate::meta::order_info::OrderInfo;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// A member has one of its messages.
+    Leased { until_ms: i64 },
+    /// It was handed back with a wait.
+    Waiting { until_ms: i64 },
+    /// Its name is open. The batch stays for its counts of attempts.
+    Over,
+}
+
+impl Phase {
+    fn end_ms(self) -> Option<i64> {
+        match self {
+            Self::Leased { until_ms } | Self::Waiting { until_ms } => Some(until_ms),
+            Self::Over => None,
+        }
+    }
+
+    fn names_in_flight(self) -> usize {
+        usize::from(matches!(self, Self::Leased { .. }))
+    }
+}
+
+/// The messages of one name that a pop has delivered.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) info: OrderInfo,
+    /// The log position of its first message, which its handles have as their start offset.
+    pub(crate) start: i64,
+    /// Why one of its messages has failed, for the next delivery of that message.
+    pub(crate) failure: Option<KeptFailure>,
+    /// The member has handed back the messages from this offset on.
+    returned_from: i64,
+    phase: Phase,
+}
+
+impl Batch {
+    pub(crate) fn new(info: OrderInfo, start: i64) -> Self {
+        Self { info, start, failure: None, returned_from: i64::MAX, phase: Phase::Over }
+    }
+
+    /// Whether the member may still change a message. A renewal that a hand-back has overtaken must not undo it.
+    pub(crate) fn is_with_member(&self, offset: i64) -> bool {
+        offset < self.returned_from && self.info.pending().any(|other| other == offset)
+    }
+
+    /// Takes back a message, which then waits for `wait_ms`, and the later ones. None of them uses an attempt.
+    pub(crate) fn take_back(&mut self, first: i64, wait_ms: i64, now_ms: i64) {
+        let returned = first..self.returned_from;
+        let offsets: Vec<_> = self.info.pending().filter(|offset| returned.contains(offset)).collect();
+        for offset in offsets {
+            self.info.change_invisible_time(offset, if offset == first { wait_ms } else { 0 }, true, now_ms);
+        }
+        self.returned_from = self.returned_from.min(first);
+    }
+
+    fn phase_at(&mut self, now_ms: i64) -> Phase {
+        let Some(left_ms) = self.info.blocks_for(None, now_ms) else { return Phase::Over };
+        let leased = self.info.pending().filter(|offset| !self.info.is_handed_back(*offset));
+        match leased.map(|offset| self.info.visible_at(offset)).max() {
+            Some(until_ms) if until_ms > now_ms => Phase::Leased { until_ms },
+            _ => Phase::Waiting { until_ms: now_ms.saturating_add(left_ms) },
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Batches {
+    by_name: HashMap<SmolStr, Batch>,
+    names_by_start: HashMap<i64, SmolStr>,
+    /// The closed names, by the time at which their phase ends.
+    due: BTreeSet<(i64, SmolStr)>,
+    in_flight: usize,
+    /// The latest time by which a phase was found.
+    latest_ms: i64,
+}
+
+impl Batches {
+    pub(crate) fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    /// How many names the members hold.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.in_flight
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Batch> {
+        self.by_name.get(name)
+    }
+
+    pub(crate) fn name_at(&self, start: i64) -> Option<&SmolStr> {
+        self.names_by_start.get(&start)
+    }
+
+    pub(crate) fn is_closed(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|batch| batch.phase != Phase::Over)
+    }
+
+    /// The unacknowledged messages of the batches that close their names.
+    pub(crate) fn invisible_messages(&self) -> usize {
+        let closing = self.by_name.values().filter(|batch| batch.phase != Phase::Over);
+        closing.map(|batch| batch.info.pending().count()).sum()
+    }
+
+    pub(crate) fn insert(&mut self, name: &SmolStr, batch: Batch, now_ms: i64) {
+        debug_assert!(!self.by_name.contains_key(name), "{name} has one batch in flight");
+        self.names_by_start.insert(batch.start, name.clone());
+        self.by_name.insert(name.clone(), batch);
+        self.change(name, now_ms, |_| {});
+    }
+
+    pub(crate) fn remove(&mut self, name: &str) -> Option<Batch> {
+        let (name, mut batch) = self.by_name.remove_entry(name)?;
+        self.names_by_start.remove(&batch.start);
+        self.note_phase(&name, batch.phase, Phase::Over);
+        batch.phase = Phase::Over;
+        Some(batch)
+    }
+
+    /// Forgets the batches that begin before a position of the log.
+    pub(super) fn remove_before(&mut self, end: i64) {
+        let void = self.by_name.iter().filter(|(_, batch)| batch.start < end);
+        for name in void.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.remove(&name);
+        }
+    }
+
+    /// Opens a name. An empty batch stays, so that the handles of the former one have no effect.
+    pub(super) fn void(&mut self, name: &SmolStr) {
+        if let Some(batch) = self.remove(name) {
+            self.insert(name, Batch::new(OrderInfo::default(), batch.start), self.latest_ms);
+        }
+    }
+
+    /// `None` if the name has no batch.
+    pub(crate) fn change<T>(&mut self, name: &SmolStr, now_ms: i64, edit: impl FnOnce(&mut Batch) -> T) -> Option<T> {
+        let batch = self.by_name.get_mut(name)?;
+        let result = edit(batch);
+        let (before, after) = (batch.phase, batch.phase_at(now_ms));
+        batch.phase = after;
+        self.note_phase(name, before, after);
+        self.latest_ms = self.latest_ms.max(now_ms);
+        Some(result)
+    }
+
+    /// Ends the leases and waits that are due, and returns the names that have opened, the earliest first.
+    pub(super) fn open_due(&mut self, now_ms: i64) -> Vec<SmolStr> {
+        // A clock that was set back moves the times of all batches.
+        let horizon_ms = if now_ms < self.latest_ms { i64::MAX } else { now_ms };
+        self.latest_ms = now_ms;
+        let due = self.due.iter().take_while(|(end_ms, _)| *end_ms <= horizon_ms);
+        let mut names: Vec<_> = due.map(|(_, name)| name.clone()).collect();
+        for name in &names {
+            self.change(name, now_ms, |_| {});
+        }
+        names.retain(|name| !self.is_closed(name));
+        names
+    }
+
+    fn note_phase(&mut self, name: &SmolStr, before: Phase, after: Phase) {
+        if before == after {
+            return;
+        }
+        self.in_flight = self.in_flight + after.names_in_flight() - before.names_in_flight();
+        if let Some(end_ms) = before.end_ms() {
+            self.due.remove(&(end_ms, name.clone()));
+        }
+        if let Some(end_ms) = after.end_ms() {
+            self.due.insert((end_ms, name.clone()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two messages of the name `a`, popped at 1,000 ms and invisible for 100 ms.
+    fn leased() -> (Batches, SmolStr) {
+        let (mut batches, name) = (Batches::default(), SmolStr::from("a"));
+        batches.insert(&name, Batch::new(OrderInfo::new(&[0, 1], None, 1_000, 100, 1_000), 0), 1_000);
+        (batches, name)
+    }
+
+    #[test]
+    fn a_name_leaves_flight_with_its_last_lease_and_opens_after_its_wait() {
+        let (mut batches, name) = leased();
+        batches.change(&name, 1_000, |batch| batch.take_back(1, 500, 1_000));
+        assert_eq!(batches.in_flight(), 1, "the first message has no ack");
+        assert_eq!((batches.open_due(1_100), batches.in_flight()), (vec![], 0));
+        assert_eq!(batches.open_due(1_500), [name]);
+        assert!(batches.due.is_empty());
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_does_not_prolong_a_wait() {
+        let (mut batches, name) = leased();
+        batches.change(&name, 1_000, |batch| batch.take_back(0, 500, 1_000));
+        assert!(batches.open_due(100).is_empty());
+        assert_eq!(batches.open_due(600), [name]);
+    }
+}
