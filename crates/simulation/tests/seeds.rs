@@ -60,6 +60,11 @@ mod scenario {
     }
 
     #[test]
+    fn waiting_tenants_hold_up_no_other_and_return_within_the_limits_after_a_failover() {
+        run("waiting-tenants");
+    }
+
+    #[test]
     fn nodes_that_never_run_at_the_same_time_keep_their_roles() {
         run("staggered-pauses");
     }

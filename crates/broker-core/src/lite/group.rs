@@ -198,7 +198,8 @@ impl Group {
         has_room
     }
 
-    /// Calls the pops that a limit has held back, once it allows more.
+    /// Calls the pops that a limit has held back, once it allows more. That comes before the offer of the name
+    /// that has made room, or its member would always be first.
     pub(crate) fn call_if_room(&mut self, called: &mut Vec<u64>) {
         if !self.gate.has_held_back || !self.has_room() {
             return;
@@ -238,8 +239,9 @@ impl Group {
 
     /// Offers the names whose invisible time has passed.
     pub(crate) fn reopen_due(&mut self, now_ms: i64, called: &mut Vec<u64>) {
-        self.batches.open_due(now_ms).iter().for_each(|name| self.offer(name, called));
+        let opened = self.batches.open_due(now_ms);
         self.call_if_room(called);
+        opened.iter().for_each(|name| self.offer(name, called));
     }
 
     /// Forgets what only a master has.

@@ -64,8 +64,8 @@ impl Parent {
         self.commit(group, name, offset);
         let group = self.group(group);
         group.batches.void(name);
-        group.offer(name, called);
         group.call_if_room(called);
+        group.offer(name, called);
     }
 
     fn remove(&mut self, name: &str, called: &mut Vec<u64>) {

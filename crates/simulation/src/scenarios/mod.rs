@@ -14,6 +14,7 @@ mod retention;
 mod staggered_pauses;
 mod steps;
 mod unlisted_neighbor;
+mod waiting_tenants;
 
 use crate::cluster::Cluster;
 use crate::layout::Layout;
@@ -29,6 +30,7 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("restored-sets", restored_sets::run),
     ("staggered-pauses", staggered_pauses::run),
     ("unlisted-neighbor", unlisted_neighbor::run),
+    ("waiting-tenants", waiting_tenants::run),
     ("drifted-clocks", clocks::drifted),
     ("drain-with-drifted-clocks", clocks::drain_with_drifted),
     ("disputed-clocks", clocks::disputed),

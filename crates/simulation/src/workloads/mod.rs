@@ -4,7 +4,7 @@ mod administration;
 mod flood;
 mod hoarding;
 pub(crate) mod ledger;
-mod lite;
+pub(crate) mod lite;
 pub(crate) mod message;
 mod pop;
 pub(crate) mod quotas;

@@ -112,10 +112,10 @@ pub fn ack(
         if is_done {
             of_group.batches.remove(&name);
         }
+        of_group.call_if_room(called);
         if has_more {
             of_group.offer(&name, called);
         }
-        of_group.call_if_room(called);
         Ok(())
     });
     drop(no_pops);
@@ -238,8 +238,8 @@ fn change_held(
     let is_held = |batch: &Batch| batch.info.pop_time == handle.pop_time && batch.is_with_member(handle.queue_offset);
     if group.batches.get(name).is_some_and(is_held) {
         group.batches.change(name, now_ms, edit);
-        group.offer(name, called);
         group.call_if_room(called);
+        group.offer(name, called);
     }
 }
 

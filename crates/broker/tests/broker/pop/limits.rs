@@ -30,14 +30,12 @@ impl Scene {
 }
 
 #[test]
-fn invalid_limits_and_those_of_a_lite_group_are_refused() {
+fn invalid_limits_are_refused() {
     let mut scene = Scene::start("");
     let invalid = [("+limit.inflight", "0"), ("+limit.inflight", "1.5"), ("+limit.rate", "0"), ("+limit.rate", "NaN")];
     for change in invalid {
         assert!(scene.peer.change_attributes(&[change]).remark.contains("must be"), "{change:?}");
     }
-    let lite = scene.peer.change_attributes(&[("+limit.rate", "1"), ("+lite.bind.topic", "T")]);
-    assert!(lite.remark.starts_with("a lite group cannot have"));
 }
 
 #[test]

@@ -18,7 +18,7 @@ impl Scene {
         self.peer.call(SEND_MESSAGE_V2, &send_fields("T", "0", &properties), body.as_bytes())
     }
 
-    fn send_lite(&mut self, name: &str, bodies: &[&str]) {
+    pub(super) fn send_lite(&mut self, name: &str, bodies: &[&str]) {
         for body in bodies {
             let sent = self.try_lite(name, body);
             assert_eq!(sent.code, SUCCESS, "{}", sent.remark);

@@ -3,6 +3,7 @@
 pub mod client;
 mod delivery;
 mod durability;
+mod fairness;
 mod limits;
 mod lite;
 mod orderly;

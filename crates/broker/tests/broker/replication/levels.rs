@@ -90,3 +90,19 @@ fn a_master_refuses_a_slave_of_0_5_0_and_tells_one_of_0_6_0_what_that_reads() {
     assert!(info.optional("tablesVersion").is_some());
     master.until_says(STEPS);
 }
+
+#[test]
+fn a_lite_group_takes_limits_only_once_every_replica_would_enforce_them() {
+    let (_controller, master, _slave) = pair("");
+    let announce = |level| {
+        let fields = [("brokerId", "2"), ("part", "address"), ("protocolLevel", level)];
+        assert_eq!(master.call(EXCHANGE_BROKER_HA_INFO, &fields).code, SUCCESS);
+    };
+    let limit = || master.peer().change_attributes(&[("+limit.inflight", "1")]);
+    assert_eq!(master.peer().change_attributes(&[("+lite.bind.topic", "T")]).code, SUCCESS);
+    announce("7");
+    let refusal = limit();
+    assert!(refusal.remark.contains("replica 2 runs an earlier release"), "{refusal:?}");
+    announce("8");
+    assert_eq!(limit().code, SUCCESS);
+}
