@@ -117,6 +117,15 @@ impl State {
         Some(self.parents.get(parent)?.topics.get(name)?.span)
     }
 
+    /// Whether a group has yet to acknowledge the message at a position of the log.
+    pub(crate) fn is_unfinished(&self, group: &str, place: LitePlace<'_>, position: i64) -> bool {
+        let Some(parent) = self.parents.get(place.parent) else { return false };
+        let Some(topic) = parent.topics.get(place.name) else { return false };
+        let next = parent.groups.get(group).map_or(topic.span.first, |group| topic.start(group.number));
+        // A lite topic that has expired begins again with the same offsets.
+        topic.span.first_position <= position && next <= place.offset
+    }
+
     pub(crate) fn topic_count(&self) -> usize {
         self.parents.values().map(|parent| parent.topics.len()).sum()
     }

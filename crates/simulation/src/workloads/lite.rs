@@ -1,5 +1,5 @@
-//! Lite topics: each name keeps its messages at their offsets, and a group that has subscribed once gets all of them, in
-//! order. That also holds if the group has limits, and if its names wait at a master that then fails.
+//! Lite topics: each name keeps its messages at their offsets, and a group that has subscribed once gets all of them,
+//! in order. That also holds if the group has limits, and if its names wait at a master that then fails.
 
 use std::collections::BTreeSet;
 

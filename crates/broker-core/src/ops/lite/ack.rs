@@ -247,14 +247,3 @@ fn handle_after<'a>(handle: &ReceiptHandle<'a>, invisible_time: i64, now_ms: i64
     let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
     ReceiptHandle { invisible_time, ..*handle }
 }
-
-/// Whether a lite group has yet to acknowledge the message at a position of the log.
-pub(crate) fn is_unfinished(core: &Core, group: &str, place: LitePlace<'_>, position: i64) -> Result<bool, Refusal> {
-    core.writer.lite.serve(|state| {
-        let Some(parent) = state.parents.get(place.parent) else { return false };
-        let Some(topic) = parent.topics.get(place.name) else { return false };
-        let next = parent.groups.get(group).map_or(topic.span.first, |group| topic.start(group.number));
-        // A lite topic that has expired begins again with the same offsets.
-        topic.span.first_position <= position && next <= place.offset
-    })
-}

@@ -11,8 +11,9 @@ use crate::context::Core;
 use crate::error::store_error;
 use crate::group::retries;
 use crate::message::origin::Origin;
+use crate::meta::lite::LiteGroup;
 use crate::names;
-use crate::ops::{lite, spent};
+use crate::ops::spent;
 
 /// One record.
 #[derive(Debug)]
@@ -100,12 +101,11 @@ pub(crate) fn is_outstanding(core: &Core, topic: &str, group: &str, id: &str) ->
         return Ok(false);
     }
     let id = IndexKey::Unique(id);
+    let is_lite = core.meta.groups.get(group).is_some_and(|config| LiteGroup::of(&config).is_some());
     let is_unfinished = |record: &[u8]| {
         let parts = RecordParts::of(record).map_err(Refusal::system_error)?;
-        if let Some(place) = LitePlace::of(&parts)
-            && lite::ack::is_lite_group(core, group)
-        {
-            return lite::ack::is_unfinished(core, group, place, parts.physical_offset());
+        if is_lite && let Some(place) = LitePlace::of(&parts) {
+            return core.writer.lite.serve(|state| state.is_unfinished(group, place, parts.physical_offset()));
         }
         let (record, _) = decode_record(record, false).map_err(Refusal::system_error)?;
         Ok(record.topic != names::dlq_topic(group)
