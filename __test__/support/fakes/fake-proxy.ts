@@ -2,9 +2,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import type { Server } from '../../../ts/index.js'
-import type { NativeFrame } from '../../../ts/native.js'
+import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { rawCommand } from '../clients/raw-command.js'
 import { FakeServer, reply } from './fake-server.js'
 
 const ANSWERED = new Set<number>([
@@ -16,6 +15,18 @@ const ANSWERED = new Set<number>([
 const FORWARDED = new Set([10, 11, 14, 15, 29, 30, 31, 36, 38, 41, 42, 310, 320])
 
 const portOf = (address: string): number => Number(address.split(':')[1])
+
+/** The request keeps its version, by which a broker decides whether to heed the limit of a retry. */
+async function forward(address: string, request: NativeFrame): Promise<NativeFrame> {
+  const socket = connect(portOf(address), '127.0.0.1')
+  socket.write(encodeFrame(request))
+  let received = Buffer.alloc(0)
+  for await (const chunk of socket) {
+    received = Buffer.concat([received, chunk as Buffer])
+    if (received.length >= 4 && received.length >= 4 + received.readInt32BE()) return decodeFrame(received)
+  }
+  throw new Error(`${address} has closed the connection`)
+}
 
 export class FakeProxy {
   /** The remoting requests that have arrived. */
@@ -74,7 +85,8 @@ export class FakeProxy {
     })
   }
 
-  async #respond({ code, extFields, body }: NativeFrame): Promise<Partial<NativeFrame>> {
+  async #respond(request: NativeFrame): Promise<Partial<NativeFrame>> {
+    const { code } = request
     const { nameServerAddress, brokerAddress } = this.#server
     if (ANSWERED.has(code)) return {}
     if (code === RequestCode.POP_MESSAGE) {
@@ -82,13 +94,9 @@ export class FakeProxy {
     }
     const isRoute = code === RequestCode.GET_ROUTEINFO_BY_TOPIC
     if (!isRoute && !FORWARDED.has(code)) return { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED }
-    const response = await rawCommand(portOf(isRoute ? nameServerAddress : brokerAddress), code, extFields, body)
-    const route = (): string => response.body.toString().replaceAll(brokerAddress, this.nameServerAddress)
-    return {
-      code: response.code,
-      remark: response.remark ?? '',
-      extFields: { ...response.extFields },
-      body: isRoute ? Buffer.from(route()) : response.body
-    }
+    if (!isRoute) return forward(brokerAddress, request)
+    const route = await forward(nameServerAddress, request)
+    const body = Buffer.from(route.body.toString().replaceAll(brokerAddress, this.nameServerAddress))
+    return { ...route, version: 0, body }
   }
 }
