@@ -33,7 +33,8 @@ describe('the attempts of a lite message', { concurrency: true }, () => {
   it('add up over members that shut down during its back-off', async () => {
     await using t = await setUp(server)
     await t.send('a', 'bad', 'good')
-    const [calls, pauses]: [string[], number[]] = [[], [1, 3_600_000, 3_600_000]]
+    // The broker cannot wait for a day, so the member does, and its shutdown ends the wait.
+    const [calls, pauses]: [string[], number[]] = [[], [1, 86_400_000, 86_400_000]]
     const retry = { attempts: 4, backoff: () => pauses.shift()! }
     const options = { ...t.at, consumerGroup: await t.group(WILDCARD), retry, onError: allow(LISTENER_FAILURE) }
     for (const count of [2, 3, 5]) {

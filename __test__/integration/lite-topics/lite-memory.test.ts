@@ -6,6 +6,7 @@ import { BusyError, startServer } from '../../../ts/index.js'
 import { startConsumer } from '../../support/checks/lite-consumers.js'
 import { numbers, setUp } from '../../support/checks/lite-topics.js'
 import { until } from '../../support/until.js'
+import { WITHOUT_TURNS } from '../helpers/without-turns.js'
 
 const MIB = 1024 * 1024
 const LARGE = 'x'.repeat(MIB)
@@ -31,11 +32,12 @@ describe('the memory of a consumer of lite topics', () => {
     assert.ok(Math.max(...pops.values()) >= 32)
   })
 
-  it('is full at 64 MiB of suspended messages, which is reported, and is free again after them', async () => {
+  it('is full at 64 MiB of messages that wait in it, which is reported, and is free again after them', async () => {
     await using t = await setUp(server)
     for (const name of numbers(80)) await t.send(name, LARGE)
     const [held, errors]: [Set<string>, Error[]] = [new Set(), []]
-    const options = { ...t.at, consumerGroup: await t.group(), onError: (error: Error) => errors.push(error) }
+    const onError = (error: Error) => errors.push(error)
+    const options = { ...t.at, consumerGroup: await t.group(), onError, rpcHook: WITHOUT_TURNS }
     await using consumer = await startConsumer(options, (_message, context) => {
       held.add(context.liteTopic)
       context.suspend(3_600_000)

@@ -11,6 +11,8 @@ const NAMES = ['a', 'b', 'c', 'd']
 const MEMBERS = ['one', 'two']
 const [SHARED, WILDCARD] = ['lite-shared', 'lite-wildcard']
 const INVISIBLE_MS = 20 * SECOND
+/** Outlasts a lease, so that a forgotten wait shows. */
+const WAIT_MS = 30 * SECOND
 /** In real time. An isolated master responds only when it is reconnected. */
 const TIMEOUT_MS = 3_000
 
@@ -50,6 +52,7 @@ export class LiteUser {
       () => this.#subscribe(pick(MEMBERS), pick(NAMES), pick([true, true, false])),
       () => this.#pop(SHARED, pick(MEMBERS), pick([0, 1, 32, 32]), pick([true, false])),
       () => this.#pop(WILDCARD, pick(MEMBERS), pick([0, 1, 32, 32]), pick([true, false])),
+      () => this.#handBack(pick(MEMBERS), pick([1, 2, 32]), pick([0, WAIT_MS, WAIT_MS])),
       () => this.#read(pick(NAMES))
     ])
     await this.world.wait.during('a request for lite topics', action())
@@ -119,6 +122,33 @@ export class LiteUser {
     // Any subscription is logged behind the offsets so far.
     if (!confirms || (await this.#control(group, 'nobody', 'PARTIAL_REMOVE', []))?.code !== 0) return
     if (epoch === this.#epoch()) for (const message of acked) message.acks.set(group, 'confirmed')
+  }
+
+  /** Takes a turn of each name for the wildcard group, and hands it back. Nobody may get those names while they wait. */
+  async #handBack(member: string, maxPerName: number, waitMs: number): Promise<void> {
+    const { time } = this.world.model
+    const [epoch, startedAt] = [this.#epoch(), time.now]
+    const on = { consumerGroup: WILDCARD, topic: PARENT }
+    const pop = { ...on, clientId: member, maxMsgNum: '32', invisibleTime: String(INVISIBLE_MS) }
+    const response = await this.#ask(200_070, { ...pop, maxPerName: String(maxPerName) })
+    this.#model.noteExpiries(this.world.hadFullDisk)
+    if (response?.code !== 0) return
+    const records = recordsOf(response.body)
+    const names = new Set(records.map(record => record.name))
+    for (const name of names) {
+      const turn = records.filter(record => record.name === name)
+      if (turn.length > maxPerName) throw new Violation('intact', `a turn of ${name} has ${turn.length} messages`)
+      const offset = String(this.#model.checkBatch(WILDCARD, turn)[0]!.offset)
+      const extraInfo = `0 ${response.extFields['popTime']} ${INVISIBLE_MS} 999 0 broker 0 ${offset}`
+      const handle = { ...on, queueId: '0', liteTopic: name, offset, extraInfo }
+      const handedBack = await this.#ask(200_053, { ...handle, handsBack: 'true', invisibleTime: String(waitMs) })
+      if (handedBack?.code !== 0) return
+      this.world.trace.count('lite handed back', `${name} for ${waitMs} ms`)
+    }
+    const next = await this.#ask(200_070, pop)
+    if (next?.code !== 0 || epoch !== this.#epoch() || time.mostSince(startedAt) >= waitMs) return
+    const early = recordsOf(next.body).find(({ name }) => names.has(name))
+    if (early) throw new Violation('invisible', `${WILDCARD} got ${early.body} while its lite topic waited`)
   }
 
   /** Returns whether the broker has served it. */

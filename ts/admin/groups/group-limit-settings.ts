@@ -2,12 +2,12 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
 
 /**
  * Limits for all POP and gRPC consumers of a group together, over all its topics. Each broker enforces them on its own messages, so a
- * topic on three brokers allows three times as much. Pull consumers are not limited, and a lite group cannot have limits.
+ * topic on three brokers allows three times as much. Pull consumers are not limited.
  */
 export interface GroupLimitSettings {
   /**
-   * How many messages the consumers may hold at a time, from 1 to 1,000,000. One that waits for its retry does not count. `null`
-   * removes the limit.
+   * How many messages the consumers may hold at a time, from 1 to 1,000,000. One that waits for its retry does not count. In a lite
+   * group it counts the lite topics that members hold, each of which runs one job at a time. `null` removes the limit.
    *
    * @default no limit
    */

@@ -9,6 +9,18 @@ export interface Batch {
   readonly checkpoint: PopCheckpoint
   /** Whether the broker would count a crash against the first unacknowledged message. */
   readonly isSuspect: boolean
+  /** See {@link takesTurns}. */
+  readonly takesTurns: boolean
+  /** Whether the group has a `maxInFlight` or a `rateLimit`. */
+  readonly isLimited: boolean
+}
+
+/**
+ * Whether the broker that responded obeys `maxPerName`, and takes a batch back with its wait, attempts and failure.
+ * Apache's broker and earlier releases do not.
+ */
+export function takesTurns({ extFields }: RemotingCommand): boolean {
+  return extFields['takesTurns'] === 'true'
 }
 
 /**
@@ -16,12 +28,9 @@ export interface Batch {
  *
  * @throws ProtocolError if one is in no lite topic
  */
-export function batchesOf(
-  messages: readonly MessageExt[],
-  { extFields }: RemotingCommand,
-  shared: PopCheckpoint
-): Batch[] {
-  const { orderCountInfo = '', suspects } = extFields
+export function batchesOf(messages: readonly MessageExt[], response: RemotingCommand, shared: PopCheckpoint): Batch[] {
+  const { orderCountInfo = '', suspects, isLimited } = response.extFields
+  const terms = { takesTurns: takesTurns(response), isLimited: isLimited === 'true' }
   // Each entry is a count of redeliveries, or ends with one.
   const counts = orderCountInfo.split(';').map(entry => Number(/\d{1,6}$/.exec(entry)?.[0]))
   const isMixed = messages.some(({ liteTopic }) => liteTopic !== messages[0]!.liteTopic)
@@ -34,7 +43,7 @@ export function batchesOf(
     if (batches.get(liteTopic)?.messages.push(message) !== undefined) continue
     // A broker that does not mark suspects always goes by the acknowledgements.
     const isSuspect = suspects?.[at] !== '0'
-    batches.set(liteTopic, { messages: [message], checkpoint: { ...shared, liteTopic }, isSuspect })
+    batches.set(liteTopic, { messages: [message], checkpoint: { ...shared, liteTopic }, isSuspect, ...terms })
     // Apache's broker counts a redelivery against the whole batch, but the later messages were not started.
     while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
   }

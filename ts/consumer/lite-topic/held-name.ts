@@ -1,7 +1,14 @@
 import type { MessageExt } from '../../message/message-ext.js'
+import { timers } from '../../timers.js'
+import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { PoppedMessages } from '../pop/popped-messages.js'
+import type { Batch } from './batch.js'
+import { OVERRUN_MS } from './turn-size.js'
 
-/** The unfinished messages of one lite topic. */
+/** For how long a lite topic may wait in the member during one turn, in all. Longer waits are the broker's. */
+const MAX_OWN_WAIT_MS = 1_000
+
+/** One turn of a lite topic: its unfinished messages, and the time that it has used. */
 export class HeldName extends PoppedMessages {
   readonly messages = new Set<MessageExt>()
   /**
@@ -10,25 +17,82 @@ export class HeldName extends PoppedMessages {
   bytes = 0
   /** Whether each call has to wait until the message before is acknowledged. */
   awaitsAcks = false
+  /** How many of its messages are finished. */
+  finished = 0
+  /** Whether the broker takes the rest of the turn back in one request, and keeps its wait, attempts and failure. */
+  #canHandBack = false
+  #isLimited = false
   #calls = 0
+  #firstCallMs: number | undefined
+  #waitedMs = 0
+  /** For how long the broker is to keep the lite topic closed after it is dropped. */
+  #brokerWaitMs = 0
+
+  /** The time since its first call began, in milliseconds. */
+  get spentMs(): number {
+    return this.#firstCallMs === undefined ? 0 : timers.now() - this.#firstCallMs
+  }
+
+  /** Whether its remaining messages should go back to the broker, so that other lite topics get the worker. */
+  get hasOverrun(): boolean {
+    return this.#canHandBack && this.spentMs > OVERRUN_MS
+  }
+
+  /** Adds the `wanted` messages of a batch. */
+  add({ isSuspect, takesTurns, isLimited }: Batch, wanted: readonly MessageExt[]): void {
+    // A lite topic that has moved may have a batch of each broker here, and one request returns only one of them.
+    this.#canHandBack = takesTurns && this.messages.size === 0
+    this.#isLimited = isLimited
+    this.awaitsAcks ||= isSuspect
+    for (const message of wanted) this.messages.add(message)
+  }
+
+  /**
+   * Notes that its first message has to wait. The broker does all waits of a group with limits, because a lite topic
+   * that waits here would count as in flight, and its retry would not count toward the rate.
+   *
+   * @returns who does the wait. The broker's begins with {@link drop}
+   */
+  planWait(ms: number): 'member' | 'broker' {
+    this.#waitedMs += ms
+    const isForBroker = this.#isLimited || this.#waitedMs > MAX_OWN_WAIT_MS
+    // A back-off may be longer than the longest invisible time.
+    if (!this.#canHandBack || !isForBroker || ms > MAX_INVISIBLE_TIME_MS) return 'member'
+    this.#brokerWaitMs = Math.ceil(ms)
+    return 'broker'
+  }
 
   /** Returns the messages to the broker, once a running listener call has ended. */
   drop(): void {
     this.dropped = true
-    if (this.#calls === 0) this.leases.release(this.messages)
+    if (this.#calls > 0) return
+    if (this.#canHandBack) this.#handBack()
+    else this.leases.release(this.messages)
   }
 
   override remove(messages: readonly MessageExt[]): number {
     for (const message of messages) this.messages.delete(message)
+    this.finished += messages.length
     return super.remove(messages)
   }
 
   override began(): void {
+    this.#firstCallMs ??= timers.now()
     this.#calls++
   }
 
   override ended(): void {
     this.#calls--
     if (this.dropped) this.drop()
+  }
+
+  /** The request for the first message also returns the later ones, whose leases therefore only end. */
+  #handBack(): void {
+    const [first, ...later] = [...this.messages].filter(message => this.leases.holds(message))
+    if (first === undefined) return
+    for (const message of later) this.leases.handOut(message, 0)
+    const usedAttempts = first.reconsumeTimes
+    const failure = usedAttempts > 0 ? first.failure : undefined
+    this.leases.release([first], { invisibleTimeMs: this.#brokerWaitMs, handsBack: true, usedAttempts, failure })
   }
 }

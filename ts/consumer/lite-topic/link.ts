@@ -13,7 +13,7 @@ import type { GroupMember } from '../member/group-member.js'
 import { reportGaps } from '../pop/gaps.js'
 import { LONG_POLL_MARGIN_MS, timesOf } from '../pop/requests.js'
 import type { Batch } from './batch.js'
-import { batchesOf } from './batch.js'
+import { batchesOf, takesTurns } from './batch.js'
 import type { PopSize } from './pop-size.js'
 import type { LiteTopicStart } from './start.js'
 import { offsetOptionOf } from './start.js'
@@ -41,6 +41,8 @@ export interface LinkOwner {
   /** How far a response that arrives now may be inflated, in bytes. 0 if it takes none. */
   readonly admittedBytes: number
   readonly popSize: PopSize
+  /** How many messages of one lite topic make a turn. */
+  readonly turnSize: number
   /** Returns a batch to the broker, without using an attempt. */
   handBack(batch: Batch): void
   /** Holds the batch at once, and resolves when it has passed it on. */
@@ -59,6 +61,8 @@ export class Link {
   #sending: Promise<unknown> = Promise.resolve()
   #syncedMs = -Infinity
   #lacksNames = false
+  /** What the last response has said; see {@link takesTurns}. */
+  #takesTurns = false
   #isPopping = false
   #isStopped = false
   #timer: NodeJS.Timeout | undefined
@@ -154,22 +158,26 @@ export class Link {
   }
 
   async #receive(): Promise<boolean> {
-    const { member, topic, popSize } = this.#owner
+    const { member, topic, popSize, turnSize, wantedNames } = this.#owner
     const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
     const { brokerName } = this
     const fetchLimit = member.fetchLimit(topic, brokerName)
+    // Other brokers fill a pop from its first lite topic, so there the whole pop is a turn for each free worker. That is
+    // one turn while the workers are busy, and grows when they wait for messages.
+    const maxForTurns = this.#takesTurns ? Infinity : turnSize * Math.max(wantedNames, 1)
     const sentMs = timers.now()
     const extFields = {
       clientId: member.instance.clientId,
       consumerGroup,
       topic,
-      maxMsgNum: Math.min(popSize.countFor(this.#owner.roomBytes), fetchLimit.count),
+      maxMsgNum: Math.min(popSize.countFor(this.#owner.roomBytes), fetchLimit.count, maxForTurns),
       invisibleTime,
       pollTime: POLL_MS,
       // The broker substitutes its own time.
       bornTime: 0,
       hasNames: this.#owner.names.size > 0,
-      maxNames: this.#owner.wantedNames,
+      maxNames: wantedNames,
+      maxPerName: turnSize,
       runsAhead: true,
       reportsGaps: true,
       bname: brokerName
@@ -178,6 +186,7 @@ export class Link {
       { code: RequestCode.POP_LITE_MESSAGE, extFields },
       POLL_MS + LONG_POLL_MARGIN_MS
     )
+    this.#takesTurns = takesTurns(response)
     reportGaps(member, brokerName, topic, response.extFields['gaps'])
     if (response.body.length === 0) return false
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }

@@ -14,7 +14,7 @@ import { PopSize } from './pop-size.js'
 import type { LiteService } from './service.js'
 import type { ReadingOptions } from '../member/deserializing.js'
 
-/** These bound the memory of lite topics that are slow, wait for a retry or are suspended. Bodies count as inflated. */
+/** These bound the memory of lite topics that are slow or wait in the member. Bodies count as inflated. */
 const MAX_HELD_MESSAGES = 10_000
 const MAX_HELD_MIB = 64
 /**
@@ -103,6 +103,10 @@ export class Links implements Popping, LinkOwner {
 
   get wantedNames(): number {
     return this.#timer !== undefined && !this.#isFull ? this.#service.capacity : 0
+  }
+
+  get turnSize(): number {
+    return this.#service.turnSize.count
   }
 
   /** Every link may have a response on its way. */

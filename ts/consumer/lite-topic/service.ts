@@ -20,15 +20,17 @@ import type { Arrivals } from '../queues/arrivals.js'
 import type { Batch } from './batch.js'
 import type { LiteTopicContext } from './context.js'
 import { HeldName } from './held-name.js'
+import { TurnSize } from './turn-size.js'
 
 type Context = Required<LiteTopicContext>
 
 /**
- * Runs the listener, with a serial queue for each lite topic. Retries wait here with their leases renewed, because a
- * redelivery by the broker would bring back the whole batch.
+ * Runs the listener, with a serial queue for each lite topic. A lite topic goes back to the broker when it has to wait
+ * for long or has overrun its turn. If the broker cannot take it back, it waits here with its leases renewed.
  */
 export class LiteService extends SerialService<Context> implements Arrivals {
   readonly leases: Leases
+  readonly turnSize = new TurnSize()
   /** The memory that the messages of all its lite topics take. */
   heldBytes = 0
   readonly #member: GroupMember
@@ -57,7 +59,8 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   }
 
   /** Takes the next messages of one lite topic. The caller already holds their leases. */
-  add({ messages, checkpoint, isSuspect }: Batch, faults: Faults): void {
+  add(batch: Batch, faults: Faults): void {
+    const { messages, checkpoint } = batch
     if (this.stopped) return this.leases.release(messages)
     const name = checkpoint.liteTopic!
     const [first] = this.#names.get(name)?.messages ?? []
@@ -73,8 +76,7 @@ export class LiteService extends SerialService<Context> implements Arrivals {
     })
     if (wanted.length === 0) return
     const bytes = messages.reduce((sum, { storeSize }) => sum + storeSize, 0)
-    for (const message of wanted) held.messages.add(message)
-    held.awaitsAcks ||= isSuspect
+    held.add(batch, wanted)
     held.bytes += bytes
     this.heldBytes += bytes
     this.#names.set(name, held)
@@ -140,10 +142,25 @@ export class LiteService extends SerialService<Context> implements Arrivals {
    * acknowledgement.
    */
   protected override advance(serialQueue: SerialQueue): void {
-    const { messages, dropped, awaitsAcks } = serialQueue.processQueue as HeldName
-    if (messages.size === 0 && !dropped) this.#forget(serialQueue.id!)
-    if (messages.size === 0 || !awaitsAcks) return this.schedule(serialQueue)
+    const held = serialQueue.processQueue as HeldName
+    if (!held.dropped && (held.messages.size === 0 || held.hasOverrun)) {
+      this.turnSize.record(held.finished, held.spentMs)
+      this.drop(serialQueue.id!)
+    }
+    if (held.dropped || !held.awaitsAcks) return this.schedule(serialQueue)
     void this.leases.finished.then(() => this.resume(serialQueue))
+  }
+
+  /** A message that only waits to become a dead letter stays here, because the broker would have it run again. */
+  protected override scheduleAfter(pauseMs: number, serialQueue: SerialQueue): void {
+    const held = serialQueue.processQueue as HeldName
+    const [first] = serialQueue.peek(1)
+    const isHandedBack = !this.isDoomed(first!) && held.planWait(pauseMs) === 'broker'
+    if (isHandedBack && !held.dropped) {
+      this.turnSize.recordWait(held.finished, held.spentMs)
+      this.drop(serialQueue.id!)
+    }
+    super.scheduleAfter(pauseMs, serialQueue)
   }
 
   protected override isDoomed(message: MessageExt): boolean {

@@ -126,15 +126,16 @@ export class Leases {
     this.#acks.send()
   }
 
-  /** Makes held messages visible to the group again, without counting an attempt. By default, all of them. */
-  release(messages: Iterable<MessageExt> = this.#held.keys()): void {
+  /** Makes held messages visible to the group again, without counting an attempt. By default all of them, and at once. */
+  release(messages: Iterable<MessageExt> = this.#held.keys(), change?: Change): void {
     const changes: Promise<void>[] = []
     const expired: MessageExt[] = []
     for (const message of messages) {
       const lease = this.#held.get(message)
       this.#held.delete(message)
       if (lease === undefined) continue
-      if (mayBeValid(lease, timers.now())) changes.push(this.#change(message, lease, releaseOf(message, lease)))
+      if (mayBeValid(lease, timers.now()))
+        changes.push(this.#change(message, lease, change ?? releaseOf(message, lease)))
       else expired.push(message)
     }
     if (expired.length > 0) this.#report(lateReleaseError(expired), 'handing messages back', failedMessage(expired))

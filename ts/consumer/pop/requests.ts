@@ -41,6 +41,8 @@ export interface Change {
   readonly suspend?: boolean
   /** For a lite topic: how many attempts the message has used in all. Brokers that ignore this go by `suspend`. */
   readonly usedAttempts?: number
+  /** For a lite topic on a broker that takes turns: returns the later messages of the batch too. None uses an attempt. */
+  readonly handsBack?: boolean
   /** See {@link PopRequest.renews}. */
   readonly renews?: boolean
   /** The time is the delay of a retry, so the message no longer counts toward the group's `maxInFlight`. */
@@ -195,7 +197,7 @@ export class PopRequests {
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053). Returns the checkpoint that replaces the given one for this message. */
   async changeInvisibleTime(old: PopCheckpoint, offset: number, change: Change): Promise<PopCheckpoint> {
-    const { invisibleTimeMs: invisibleTime, suspend = false, renews, failed, usedAttempts } = change
+    const { invisibleTimeMs: invisibleTime, suspend = false, renews, failed, usedAttempts, handsBack } = change
     const { brokerName } = old
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
     const failure = change.failure && encodeFailure(change.failure)
@@ -205,6 +207,7 @@ export class PopRequests {
       suspend,
       failure,
       usedAttempts,
+      handsBack,
       ...(renews && { renews }),
       ...(failed && { failed })
     }
