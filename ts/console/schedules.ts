@@ -35,13 +35,22 @@ export async function showSchedule(admin: Admin, query: Query, options: AdminCal
   const schedule = await admin.schedules.get(name, { ...options, cluster: query.optional('cluster') })
   if (schedule === undefined) throw new InvalidArgumentError(`schedule ${name} does not exist`)
   const { message, ...info } = schedule
-  const { body, tags, keys, priority, properties } = message
+  const { body, tags, keys, priority, liteTopic, properties } = message
   const text = body.toString()
   const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}`)
   // A form changes bytes that are not text, line breaks, and spaces around a property.
   const isEditable =
     body.equals(Buffer.from(text)) && !text.includes('\r') && !Object.entries(properties).some(isChangedByForm)
-  return { ...info, body: text, tags, keys: keys?.toString(), priority, properties: lines.join('\n'), isEditable }
+  return {
+    ...info,
+    body: text,
+    tags,
+    keys: keys?.toString(),
+    priority,
+    liteTopic,
+    properties: lines.join('\n'),
+    isEditable
+  }
 }
 
 /** Sets a schedule that sends the request's body. Properties are `name=value` in repeated `property` parameters. */
@@ -60,6 +69,7 @@ export async function setSchedule(admin: Admin, query: Query, body: Buffer): Pro
     tags: query.optional('tags'),
     keys: query.optional('keys'),
     priority: query.optional('priority') === undefined ? undefined : query.whole('priority'),
+    liteTopic: query.optional('liteTopic'),
     properties: query.pairs('property')
   }
   const settings = {

@@ -434,6 +434,7 @@ export interface ScheduleForm extends Omit<ScheduleRow, 'cluster'> {
   readonly tags: string | undefined
   readonly keys: string | undefined
   readonly priority: number | undefined
+  readonly liteTopic: string | undefined
   /** One `name=value` a line. */
   readonly properties: string
   /** Whether a form would keep the message as it is. */

@@ -25,7 +25,8 @@ const MESSAGE_FIELDS = {
   tags: 'text',
   keys: 'any',
   properties: 'any',
-  priority: 'number'
+  priority: 'number',
+  liteTopic: 'text'
 } as const
 
 /** @throws InvalidArgumentError */
@@ -92,7 +93,7 @@ function comparable({ cron, timeZone, everyMs, catchUp, waitFor, message }: Defi
 }
 
 function messageFields({ priority, ...init }: ScheduleSettings['message']): Fields {
-  const { topic, body, tags, keys } = new Message(init)
+  const { topic, body, tags, keys, liteTopic } = new Message(init)
   const properties = Object.entries(init.properties ?? {})
   return {
     topic,
@@ -101,6 +102,7 @@ function messageFields({ priority, ...init }: ScheduleSettings['message']): Fiel
     tags: tags || undefined,
     keys: keys || undefined,
     priority,
+    liteTopic,
     properties: properties.length > 0 ? Object.fromEntries(properties) : undefined
   }
 }

@@ -14,6 +14,8 @@ import type { Sent } from '../requests/requests.js'
 export interface ScheduleMessage extends Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'properties'> {
   /** The priority from 0, for priority topics. */
   readonly priority?: number | undefined
+  /** The lite topic under `topic`, which must be a parent or not exist yet: 1 to 64 letters, digits, `-` or `_`. */
+  readonly liteTopic?: string | undefined
 }
 
 /** When a schedule is due, by the broker's clock. */
@@ -79,6 +81,8 @@ export interface Schedule extends ScheduleInfo {
   readonly message: ScheduleMessage & { readonly body: Buffer; readonly properties: Readonly<Record<string, string>> }
 }
 
+const MESSAGE_FIELDS = ['topic', 'body', 'tags', 'keys', 'properties', 'priority', 'liteTopic']
+
 function checkFields(what: string, given: object, names: readonly string[]): void {
   if (typeof given !== 'object' || given === null)
     throw new InvalidArgumentError(`${what} must be an object, not ${quoted(given)}`)
@@ -105,7 +109,7 @@ export type TopicScheduleSettings<Topic extends AnyTopic> = ScheduleTiming &
 /** The body of a request that sets a schedule. The broker checks expression, zone and limits. @throws InvalidArgumentError */
 export function encodeSettings(settings: ScheduleSettings): Sent<ScheduleDefinition> {
   checkFields('a schedule', settings, ['cron', 'timeZone', 'everyMs', 'catchUp', 'waitFor', 'message'])
-  checkFields("a schedule's message", settings.message, ['topic', 'body', 'tags', 'keys', 'properties', 'priority'])
+  checkFields("a schedule's message", settings.message, MESSAGE_FIELDS)
   const { catchUp = 'latest', waitFor } = settings
   if (waitFor !== undefined && (typeof waitFor !== 'string' || waitFor === ''))
     throw new InvalidArgumentError(`waitFor must be the name of a consumer group, not ${quoted(waitFor)}`)
@@ -149,12 +153,14 @@ export function decodeInfo(view: ScheduleView, brokerName: string): ScheduleInfo
 export function decodeMessage({ topic, message }: ScheduleView): Schedule['message'] {
   const { body = '', properties = {} } = { ...message }
   const priority = properties[MessageConst.PRIORITY]
+  const liteTopic = properties[MessageConst.LITE_TOPIC]
   return {
     topic,
     body: Buffer.from(body, 'base64'),
     tags: properties[MessageConst.TAGS],
     keys: properties[MessageConst.KEYS],
     priority: priority === undefined ? undefined : Number(priority),
+    ...(liteTopic !== undefined && { liteTopic }),
     properties: userProperties(Object.entries(properties))
   }
 }

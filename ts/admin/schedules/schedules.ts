@@ -4,6 +4,8 @@ import type { AnyTopic, ByTopic } from '../../message/typed-topic.js'
 import { nameOf } from '../../message/typed-topic.js'
 import type { ScheduleDefinition, ScheduleView, Schedules } from '../../remoting/bodies.js'
 import { RequestCode } from '../../remoting/request-code.js'
+import { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { TopicRouteData } from '../../route/topic-route-data.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
 import type { Schedule, ScheduleInfo, ScheduleSettings, TopicScheduleSettings } from './schedule-settings.js'
@@ -55,8 +57,8 @@ export class ScheduleAdmin {
    * @param name 1 to 127 letters, digits, `-`, `_`, `.` or `:`
    * @throws InvalidArgumentError for an unknown field or an invalid message
    * @throws BrokerError for an invalid name, expression or time zone, a missing topic, or above a limit
-   * @throws NotSupportedError if the topic exists, but not on the broker that fires it, or that broker lacks `waitFor`
-   * @throws RouteError while the broker that fires it is down
+   * @throws NotSupportedError if the topic or lite topic is not on the broker that fires it, or that broker lacks `waitFor`
+   * @throws RouteError while the broker that fires it is down, or for a `liteTopic` of a missing topic if there are several brokers
    */
   async set<Topic extends AnyTopic = AnyTopic>(
     name: string,
@@ -73,13 +75,20 @@ export class ScheduleAdmin {
     }
     const { brokers, entries } = await this.#find(name, options)
     const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
-    // Every broker knows a static topic, also those without a queue of it.
-    const hosts = route?.logicalQueues?.flatMap(each => [...new Set(each.brokers.values())]) ?? []
-    const having = hosts.length > 0 ? hosts : route?.brokerDatas.map(({ brokerName }) => brokerName)
+    const { liteTopic } = settings.message
+    // The broker that creates a parent cannot know on which broker producers will then look for the lite topic.
+    if (liteTopic !== undefined && route === undefined && brokers.length > 1) {
+      throw new RouteError(
+        `schedule ${name} cannot be set: topic ${topic} does not exist, so lite topic ${liteTopic} has no broker yet; create the topic first`,
+        { reason: 'notFound' }
+      )
+    }
+    const having = route && brokersHaving(topic, liteTopic, route)
+    const destination = liteTopic === undefined ? `topic ${topic}` : `lite topic ${liteTopic} of ${topic}`
     let firesOn = (entries.find(isFiring) ?? entries[0])?.info.brokerName
     if (firesOn === undefined) {
       // The first broker keeps the first proposal, so callers that race agree.
-      await put(brokers[0]!, this.#propose(topic, having, brokers), true)
+      await put(brokers[0]!, this.#propose(destination, having, brokers), true)
       firesOn = (await this.#read(name, brokers[0]!, options)).info.brokerName
     }
     const owner = brokers.find(({ brokerName }) => brokerName === firesOn)
@@ -87,7 +96,7 @@ export class ScheduleAdmin {
     // The broker would create the topic, and the added queues would move its ordering keys.
     if (having !== undefined && !having.includes(firesOn)) {
       throw new NotSupportedError(
-        `schedule ${name} fires on broker ${firesOn}, but topic ${topic} is only on ${having.join(', ')}; delete the schedule and set it again`
+        `schedule ${name} fires on broker ${firesOn}, but ${destination} is only on ${having.join(', ')}; delete the schedule and set it again`
       )
     }
     await put(owner, firesOn)
@@ -157,12 +166,12 @@ export class ScheduleAdmin {
       await this.#requests.invokeMaster(broker, RequestCode.PAUSE_SCHEDULE, { fields: { name, paused } }, options)
   }
 
-  /** The broker for a new schedule: the first that has its topic. */
-  #propose(topic: string, having: readonly string[] | undefined, brokers: readonly BrokerAt[]): string {
+  /** The broker for a new schedule: the first that has its topic or lite topic. */
+  #propose(destination: string, having: readonly string[] | undefined, brokers: readonly BrokerAt[]): string {
     const found = brokers.find(({ brokerName }) => having?.includes(brokerName) ?? true)
     if (found !== undefined) return found.brokerName
     throw new NotSupportedError(
-      `topic ${topic} is only on ${having?.join(', ')}; create it on a broker of this cluster that supports schedules, such as ${brokers[0]!.brokerName}`
+      `${destination} is only on ${having?.join(', ')}; create it on a broker of this cluster that supports schedules, such as ${brokers[0]!.brokerName}`
     )
   }
 
@@ -198,6 +207,17 @@ export class ScheduleAdmin {
     const { schedules } = await this.#requests.onMaster(broker, options, ask)
     return schedules.map(body => ({ broker, body, info: decodeInfo(body, broker.brokerName) }))
   }
+}
+
+/** The brokers that can store a schedule's message. A lite topic is on the one to which producers send it. */
+function brokersHaving(topic: string, liteTopic: string | undefined, route: TopicRouteData): string[] {
+  if (liteTopic !== undefined) {
+    const info = new TopicPublishInfo(topic, route)
+    if (info.ok) return [info.queueOfLiteTopic(liteTopic).brokerName]
+  }
+  // Every broker knows a static topic, also those without a queue of it.
+  const hosts = route.logicalQueues?.flatMap(each => [...new Set(each.brokers.values())]) ?? []
+  return hosts.length > 0 ? hosts : route.brokerDatas.map(({ brokerName }) => brokerName)
 }
 
 function isFiring({ broker, info }: Entry): boolean {

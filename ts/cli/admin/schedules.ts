@@ -37,6 +37,7 @@ interface SetOptions extends Options {
   readonly keys?: string
   readonly property?: Readonly<Record<string, string>>
   readonly priority?: number
+  readonly liteTopic?: string
 }
 
 const EXAMPLES = `
@@ -78,6 +79,7 @@ export function schedulesCommand(terminal: Terminal): Command {
       .option('--keys <keys>', 'lookup keys, separated by spaces')
       .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
       .option('--priority <n>', 'priority from 0, for priority topics', whole(0, 2 ** 31 - 1))
+      .option('--lite-topic <name>', 'lite topic under the topic')
       .addHelpText('after', EXAMPLES)
       .action((name: string, body: string, options: SetOptions) => set(terminal, name, body, options))
   )
@@ -140,12 +142,12 @@ function timingOf({ cron, timeZone, every }: SetOptions): ScheduleTiming {
 }
 
 async function set(terminal: Terminal, name: string, body: string, options: SetOptions): Promise<void> {
-  const { topic, tags, keys, priority, property: properties, catchUp, waitFor } = options
+  const { topic, tags, keys, priority, liteTopic, property: properties, catchUp, waitFor } = options
   const settings = {
     ...timingOf(options),
     catchUp,
     waitFor,
-    message: { topic, body, tags, keys, priority, properties }
+    message: { topic, body, tags, keys, priority, liteTopic, properties }
   }
   await withAdmin(terminal, options, async admin => {
     await checkNotOfOtherNamespace(admin, name, options)

@@ -49,7 +49,7 @@ function Form({ cluster, given }: { readonly cluster: string; readonly given: Pa
     event.preventDefault()
     const { elements } = event.currentTarget as HTMLFormElement
     const input = (name: string): HTMLInputElement | null => elements.namedItem(name) as HTMLInputElement | null
-    const names = ['name', 'topic', 'cron', 'timeZone', 'everyMs', 'waitFor', 'tags', 'keys', 'priority']
+    const names = ['name', 'topic', 'liteTopic', 'cron', 'timeZone', 'everyMs', 'waitFor', 'tags', 'keys', 'priority']
     const values = {
       ...Object.fromEntries(names.map(name => [name, input(name)?.value ?? (name === 'name' ? given.name : '')])),
       cluster,
@@ -67,6 +67,7 @@ function Form({ cluster, given }: { readonly cluster: string; readonly given: Pa
       <div class="tools">
         {given.name === undefined && <Field label="Name" name="name" value="" isRequired />}
         <Field label="Topic" name="topic" value={given.topic} isRequired />
+        <Field label="Lite topic" name="liteTopic" value={given.liteTopic} />
       </div>
       <div class="tools">
         <label>
