@@ -114,7 +114,7 @@ export async function checkHasLimits(
       if (!(error instanceof NotSupportedError)) throw error
       throw new NotSupportedError(
         `broker ${brokerName} cannot limit group ${group}: Apache's broker and earlier releases have no group limits; ` +
-          'set rateLimit and consumeThreadMax on each consumer instead',
+          'set consumeThreadMax on each consumer instead, and rateLimit on each PushConsumer',
         { cause: error }
       )
     }
