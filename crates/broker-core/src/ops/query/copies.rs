@@ -4,13 +4,14 @@
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
-use rocketmq_store::{IndexKey, StoreError};
+use rocketmq_store::{IndexKey, LitePlace, StoreError};
 
 use super::{MAX_RESPONSE_BYTES, by_offset};
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::retries;
 use crate::message::origin::Origin;
+use crate::meta::lite::LiteGroup;
 use crate::names;
 use crate::ops::spent;
 
@@ -100,7 +101,12 @@ pub(crate) fn is_outstanding(core: &Core, topic: &str, group: &str, id: &str) ->
         return Ok(false);
     }
     let id = IndexKey::Unique(id);
+    let is_lite = core.meta.groups.get(group).is_some_and(|config| LiteGroup::of(&config).is_some());
     let is_unfinished = |record: &[u8]| {
+        let parts = RecordParts::of(record).map_err(Refusal::system_error)?;
+        if is_lite && let Some(place) = LitePlace::of(&parts) {
+            return core.writer.lite.serve(|state| state.is_unfinished(group, place, parts.physical_offset()));
+        }
         let (record, _) = decode_record(record, false).map_err(Refusal::system_error)?;
         Ok(record.topic != names::dlq_topic(group)
             && spent::is_unfinished(core, &record, Some(group)).map_err(store_error)?)
