@@ -111,6 +111,20 @@ export function isPopReadAsPull({ responseCode, remark, fields }: Omit<Refusal, 
   return remark === '' ? 'MSG_REGION' in fields : remark.includes('PullMessageRequestHeader')
 }
 
+/** Whether Apache's proxy has denied access. It does so with code 1 instead of 16, and its version is always 0. */
+export function isDenialOfProxy({ code, version, remark = '' }: ProxyResponse): boolean {
+  if (code !== SYSTEM_ERROR || version !== 0) return false
+  return /check signature failed|username cannot be null|^User:.* (?:is not found|is disabled|has no permission)/.test(
+    remark
+  )
+}
+
+interface ProxyResponse {
+  readonly code: number
+  readonly version: number
+  readonly remark?: string | undefined
+}
+
 /** Why access was refused. */
 export type Denial =
   | { readonly cause: 'unsigned' | 'wrongSignature' | 'unknownUser' | 'disabledUser' | 'noPermission' }

@@ -1,3 +1,4 @@
+import { isDenialOfProxy } from '../causes.js'
 import {
   AbortedError,
   BusyError,
@@ -523,7 +524,8 @@ export class RemotingClient {
     const code = pending.requestCode ?? RequestCode.SEND_MESSAGE_V2
     const remark = response.remark ?? ''
     const advice = permissionAdvice(remark, this.#credentials?.accessKey, code)
-    return advice === undefined ? response : { ...response, remark: `${remark} (${advice})` }
+    const denial = { ...response, code: ResponseCode.NO_PERMISSION }
+    return advice === undefined ? denial : { ...denial, remark: `${remark} (${advice})` }
   }
 
   /**
@@ -615,7 +617,7 @@ export class RemotingClient {
       responded: (token, entry, response) => {
         const waiter = this.#calls[token]
         if (waiter === undefined) return
-        const isRefused = response.code === ResponseCode.NO_PERMISSION
+        const isRefused = response.code === ResponseCode.NO_PERMISSION || isDenialOfProxy(response)
         waiter.onResponse?.(entry, isRefused ? this.#advised(response, waiter) : response)
         this.#takeIfEnded(token, waiter)
       },

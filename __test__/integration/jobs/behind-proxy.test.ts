@@ -216,19 +216,19 @@ describe('a simple consumer and the gateway behind a proxy', () => {
   })
 })
 
-describe('the gRPC of a proxy', () => {
-  async function scripted(...topics: string[]) {
-    for (const topic of topics) await admin.topics.create(topic)
-    const grpc = await FakeGrpc.start()
-    const proxy = await FakeProxy.start(server)
-    proxy.grpcAddress = grpc.address
-    async function close(): Promise<void> {
-      await proxy[Symbol.asyncDispose]()
-      await grpc[Symbol.asyncDispose]()
-    }
-    return { grpc, proxy, [Symbol.asyncDispose]: close }
+async function scripted(...topics: string[]) {
+  for (const topic of topics) await admin.topics.create(topic)
+  const grpc = await FakeGrpc.start()
+  const proxy = await FakeProxy.start(server)
+  proxy.grpcAddress = grpc.address
+  async function close(): Promise<void> {
+    await proxy[Symbol.asyncDispose]()
+    await grpc[Symbol.asyncDispose]()
   }
+  return { grpc, proxy, [Symbol.asyncDispose]: close }
+}
 
+describe('the gRPC of a proxy', () => {
   it('keeps no workers from a busy source by holding the pop of a drained one', async () => {
     await using scene = await scripted('drained', 'busy')
     const left = new Map([

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { deflateSync, gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import protobuf from 'protobufjs'
 import { Decoded, encode } from '../../../ts/consumer/grpc/protobuf.js'
 import { receivedOf } from '../../../ts/consumer/grpc/records.js'
@@ -20,6 +20,10 @@ function received(body: Buffer, system: object) {
   const message = type.fromObject({ body, systemProperties: { receiptHandle: 'handle', ...system } })
   const { record } = receivedOf('T', new Decoded(Buffer.from(type.encode(message).finish())))
   return viewRecord(record, { brokerName: 'a' })
+}
+
+function assertRefused(bytes: Uint8Array): void {
+  assert.throws(() => receivedOf('T', new Decoded(Buffer.from(bytes))), ProtocolError)
 }
 
 describe('a message from a proxy', () => {
@@ -71,14 +75,6 @@ describe('the encoding of gRPC messages', () => {
   })
 
   it('fails for arbitrary bytes only with a ProtocolError', () => {
-    const check = (bytes: Uint8Array): void => {
-      try {
-        receivedOf('T', new Decoded(Buffer.from(bytes)))
-        assert.fail('random bytes are no message')
-      } catch (error) {
-        assert.ok(error instanceof ProtocolError, String(error))
-      }
-    }
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), check), SEEDED)
+    fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), assertRefused), SEEDED)
   })
 })

@@ -1,5 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { ClientInstance } from '../../client/client-instance.js'
+import type { InnerMessage } from '../../client/inner-producer.js'
+import { CLIENT_INNER_PRODUCER_GROUP } from '../../client/inner-producer.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
@@ -10,8 +12,9 @@ import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProper
 import { createUniqueId } from '../../message/message-id.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
-import { deadLetterTopicOf } from '../../message/topics.js'
+import { DEFAULT_TOPIC, deadLetterTopicOf } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import { sendRequest } from '../../remoting/send-header.js'
 import { isLogical } from '../../route/logical-queues.js'
 import { timers } from '../../timers.js'
 import type { MemberConfig } from '../config/options.js'
@@ -189,31 +192,55 @@ function cannotBeDelayed(error: unknown): boolean {
  *
  * @throws what `InnerProducer.send` throws
  */
-export async function sendCopy(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
+async function sendCopy(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
   const { instance, config, retryTopic } = context
   // A group that reads its own dead letters would copy this one forever.
   const isOwnLetter = wireTopic(config, message) === deadLetterTopicOf(config.consumerGroup)
   if (isOwnLetter && (await isLastAttempt(context, message, retry))) return
-  const fields = {
+  const copy = copyOf(config, message, retry)
+  await once(message, (copyId, retryAgeMs) =>
+    instance.innerProducer.send(retryTopic, { ...copy, copyId, retryAgeMs }, { brokerName: message.brokerName })
+  )
+}
+
+/**
+ * Sends a dead letter to the message's broker, in one attempt and without a route. Behind a proxy no heartbeat creates
+ * the group's retry topic, and a user may not be allowed to look up the template for new topics.
+ */
+export async function sendLetterWithoutRoute(
+  { instance, config, retryTopic }: SendBackContext,
+  message: MessageExt,
+  failure: MessageFailure
+): Promise<void> {
+  const { brokerName } = message
+  const copy = copyOf(config, message, { delayLevel: DEAD_LETTER, failure })
+  const template = {
+    producerGroup: CLIENT_INNER_PRODUCER_GROUP,
+    defaultTopic: DEFAULT_TOPIC,
+    defaultTopicQueueNums: 1,
+    brokerName,
+    unitMode: config.unitMode,
+    producerId: ''
+  }
+  const kind = { batch: false, reply: false, deduplicationIds: undefined, compress: false, bodyBytes: copy.body.length }
+  const request = sendRequest(template, { topic: retryTopic, queueId: 0 }, { ...copy, ...kind }, copy)
+  const address = instance.requireMaster(brokerName)
+  const { code, remark, extFields } = await instance.remoting.invoke(address, request, patient(TIMEOUT_MS))
+  if (code !== ResponseCode.SUCCESS) throw new BrokerError(code, remark, address, request.code, extFields)
+}
+
+function copyOf(config: MemberConfig, message: MessageExt, retry: Retry): InnerMessage {
+  return {
     // Keeps the compression type, and the flag of a body that could not be decompressed.
     sysFlag: message.sysFlag & COMPRESSION_FLAGS,
     flag: message.flag,
     bornTimestampMs: message.bornTimestamp,
     properties: propertiesOfCopy(message, wireTopic(config, message), retry),
     body: message.body,
-    reconsumeTimes: retriesUsed(message) + 1
+    reconsumeTimes: retriesUsed(message) + 1,
+    // A limit that the message has already exceeded makes it a dead letter.
+    maxReconsumeTimes: retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config)
   }
-  // A limit that the message has already exceeded makes it a dead letter.
-  const limit = retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config)
-  await once(message, (copyId, retryAgeMs) =>
-    instance.innerProducer.send(
-      retryTopic,
-      { ...fields, copyId, retryAgeMs, maxReconsumeTimes: limit },
-      {
-        brokerName: message.brokerName
-      }
-    )
-  )
 }
 
 function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, delayMs, failure }: Retry): string {

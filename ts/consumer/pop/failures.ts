@@ -6,7 +6,7 @@ import { allowsDelivery } from '../config/attempts.js'
 import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { exactDelay } from '../listener/delay-levels.js'
 import type { Retry } from '../member/send-back.js'
-import { DEAD_LETTER, sendCopy, sendCopyOrReference } from '../member/send-back.js'
+import { DEAD_LETTER, sendCopyOrReference, sendLetterWithoutRoute } from '../member/send-back.js'
 import type { Change } from './requests.js'
 import { isReadInOrder } from './requests.js'
 import type { Checkpoint, PopTransport } from './transport.js'
@@ -63,7 +63,7 @@ export async function storeCopy(
   const forward = (): Promise<void> => transport.deadLetter(checkpoint, message.queueOffsetNumber)
   if (retry.failure === undefined) return forward()
   try {
-    await sendCopy(context, message, retry)
+    await sendLetterWithoutRoute(context, message, retry.failure)
   } catch (error) {
     context.report(
       toError(error),

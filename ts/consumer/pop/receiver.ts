@@ -93,7 +93,7 @@ export class PopReceiver implements Popping {
   readonly #sources: Sources
   readonly #intake: Intake
   /** The requests in flight that brokers respond to immediately, and those that they may hold. */
-  readonly #immediate = new Set<Promise<void>>()
+  readonly #immediate = new Set<Promise<unknown>>()
   readonly #longPolls = new Set<Promise<void>>()
   /** How many messages were requested from sources with a backlog, and are therefore expected. */
   #reserved = 0
@@ -368,12 +368,13 @@ export class PopReceiver implements Popping {
    * is overdue. After that it reserves no workers, which another broker may need.
    */
   #expect(source: Source, isInTime: Promise<boolean>, reserved: number): void {
-    const expected: Promise<void> = isInTime.then(hasResponded => {
-      if (!hasResponded) source.hasBacklog = false
-      this.#reserved -= reserved
-      this.#immediate.delete(expected)
-      this.wake()
-    })
+    const expected: Promise<unknown> = isInTime
+      .then(hasResponded => (source.hasBacklog &&= hasResponded))
+      .finally(() => {
+        this.#reserved -= reserved
+        this.#immediate.delete(expected)
+        this.wake()
+      })
     this.#immediate.add(expected)
   }
 
