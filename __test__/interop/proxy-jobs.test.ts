@@ -15,7 +15,7 @@ import { ProxiedCluster } from './helpers/proxied-cluster.js'
 
 /** The proxy refuses a receive with less. */
 const SHORTEST_INVISIBLE_MS = 10_000
-/** The proxy starts a new group at the last message here, and at the first on the other broker, whatever it asks for. */
+/** On such a broker, the proxy starts a group without an offset at the last message, even of a young queue. */
 const SKIPS_BACKLOG = { initPopOffsetByCheckMsgInMem: false }
 
 const queueOn = (broker: number, topic: string) => new MessageQueue(topic, `broker-${broker}`, 0)
@@ -202,6 +202,25 @@ describe("behind Apache's proxy, with two brokers", () => {
       assert.deepEqual([replayed?.topic, String(replayed?.body), replayed?.reconsumeTimes], [topic, 'crashes', 0])
     })
 
+    it("reports a replay that waits in the group's retry topic, which the proxy cannot pop", async () => {
+      const topic = 'OnlyGroup'
+      await cluster.createJobs(topic)
+      await sendTo(0, topic, ['hopeless'])
+      const reports: string[] = []
+      await using consumer = await startSimple(topic, {
+        retry: { attempts: 1 },
+        pollNameServerInterval: 1_000,
+        onError: error => void reports.push(error.message)
+      })
+      await consumer.nack((await receive(consumer, 1))[0]!, { error: new Error('no') })
+      await until('it is a dead letter', () => cluster.admin.messages.countDeadLetters(topic))
+      await cluster.admin.messages.replay(topic, { onlyGroup: true })
+      await until('the replay is reported', async () => {
+        await consumer.receive({ waitMs: 1_000 }).catch((error: Error) => reports.push(error.message))
+        return reports.some(text => text.includes(`wait in %RETRY%${topic}`))
+      })
+    })
+
     it("refuses at the start a worker's invisible time that the proxy would refuse", async () => {
       const topic = 'TooShort'
       await cluster.createJobs(topic)
@@ -264,8 +283,8 @@ describe("behind Apache's proxy, with two brokers", () => {
       done.add(String(body))
     }
     const options = { invisibleTimeMs: SHORTEST_INVISIBLE_MS, onError: allow(OUTAGE, /invisible time .* expired/) }
-    await using _one = await startWorker(topic, handler, options)
-    await using _two = await startWorker(topic, handler, options)
+    await using one = await startWorker(topic, handler, options)
+    await using two = await startWorker(topic, handler, options)
 
     // The jobs bypass the proxy, so that they keep arriving while it is down.
     await using direct = await startProducer({ ...cluster.direct, producerGroup: topic })
@@ -290,5 +309,6 @@ describe("behind Apache's proxy, with two brokers", () => {
       await load
     }
     await until('every job is done', () => confirmed.every(body => done.has(body)))
+    await Promise.all([one.shutdown(), two.shutdown()])
   })
 })

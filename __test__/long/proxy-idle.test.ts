@@ -23,7 +23,7 @@ test("workers, a SimpleConsumer and a gateway receive after three idle minutes b
     return consumer
   }
 
-  await using _polling = await startWorker('Polling')
+  await using _ = await startWorker('Polling')
   await using paused = await startWorker('Paused')
   await using simple = new SimpleConsumer({ ...common, consumerGroup: 'Simple' })
   simple.subscribe('Simple')

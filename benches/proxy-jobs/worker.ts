@@ -1,4 +1,4 @@
-/** Drains backlogs through a proxy. Arguments: PROXY, and PACKAGE_DIRECTORY to use Apache's SDK instead of our client. */
+/** Drains backlogs through a proxy. Arguments: PROXY, and PACKAGE_DIRECTORY for Apache's SDK instead of ours. */
 import { serveRequests } from '../e2e/serve-requests.js'
 import { stopwatch } from '../pop/contender.js'
 import { type Client, MAX_RECEIVE, type Stoppable, apacheClient, ourClient } from './clients.js'

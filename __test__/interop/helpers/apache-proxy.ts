@@ -15,7 +15,7 @@ export interface ApacheProxyOptions {
   readonly nameServerAddress: string
   /** Has `LoopbackProxy` and the jars of a release; those of the peer by default. */
   readonly classPath?: string
-  /** Whether it accepts only TLS. By default it accepts plain TCP too. Its certificate is that of __test__/fixtures/tls. */
+  /** Whether it refuses plain TCP. It accepts TLS in any case, with the certificate of __test__/fixtures/tls. */
   readonly requiresTls?: boolean
   /** Keeps Apache's default cache times, which tests shorten, and gives the JVM a large heap and its optimizer. */
   readonly benchmark?: boolean
