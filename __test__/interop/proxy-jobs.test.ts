@@ -20,6 +20,9 @@ const SKIPS_BACKLOG = { initPopOffsetByCheckMsgInMem: false }
 
 const queueOn = (broker: number, topic: string) => new MessageQueue(topic, `broker-${broker}`, 0)
 
+const receive = (consumer: SimpleConsumer, count: number) =>
+  take(consumer.messages({ signal: AbortSignal.timeout(LONG_MS) }), count)
+
 describe("behind Apache's proxy, with two brokers", () => {
   let cluster: ProxiedCluster
   let producer: Producer
@@ -73,9 +76,6 @@ describe("behind Apache's proxy, with two brokers", () => {
     await consumer.start()
     return consumer
   }
-
-  const receive = (consumer: SimpleConsumer, count: number) =>
-    take(consumer.messages({ signal: AbortSignal.timeout(LONG_MS) }), count)
 
   /** Waits until a broker holds a long poll of the topic's group. */
   function untilPolling(broker: number, topic: string): Promise<boolean> {

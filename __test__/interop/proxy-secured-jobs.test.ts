@@ -15,12 +15,12 @@ describe("behind Apache's proxy, with TLS, a user and a namespace", { concurrenc
   })
   after(() => cluster?.[Symbol.asyncDispose]())
 
+  const server = () => ({
+    nameServerAddress: cluster.nameServer.address,
+    setupAccess: cluster.direct,
+    consumerAccess: cluster.proxied
+  })
   describe('POP consumers', { concurrency: true }, () => {
-    const server = () => ({
-      nameServerAddress: cluster.nameServer.address,
-      setupAccess: cluster.direct,
-      consumerAccess: cluster.proxied
-    })
     popConsumers(server, 'proxy')
   })
 
