@@ -111,18 +111,12 @@ export function isPopReadAsPull({ responseCode, remark, fields }: Omit<Refusal, 
   return remark === '' ? 'MSG_REGION' in fields : remark.includes('PullMessageRequestHeader')
 }
 
-/** Whether Apache's proxy has denied access. It does so with code 1 instead of 16, and its version is always 0. */
-export function isDenialOfProxy({ code, version, remark = '' }: ProxyResponse): boolean {
-  if (code !== SYSTEM_ERROR || version !== 0) return false
-  return /check signature failed|username cannot be null|^User:.* (?:is not found|is disabled|has no permission)/.test(
-    remark
-  )
-}
+const DENIAL_OF_PROXY =
+  /^(?:check signature failed|username cannot be null|User:.* (?:is not found|is disabled|has no permission))/
 
-interface ProxyResponse {
-  readonly code: number
-  readonly version: number
-  readonly remark?: string | undefined
+/** Whether Apache's proxy has denied access, which it does with code 1 instead of 16. */
+export function isDenialOfProxy(responseCode: number, remark = ''): boolean {
+  return responseCode === SYSTEM_ERROR && DENIAL_OF_PROXY.test(remark)
 }
 
 /** Why access was refused. */

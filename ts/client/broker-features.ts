@@ -30,7 +30,8 @@ export interface Features {
 /** The features in the response to a heartbeat. Brokers up to 0.5.0 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
   const ofApache = {
-    isProxy: version === 0,
+    // Some proxies tell no version, and all add their region to each response.
+    isProxy: version === 0 || 'MSG_REGION' in extFields,
     copiesListHeader: copiesListHeader(version),
     takesSharedFrames: false,
     checksOrder: false

@@ -4,12 +4,12 @@ import type { ClientInstance } from '../client/client-instance.js'
 import { encodeHeartbeat } from '../client/heartbeat.js'
 import { wrapNamespace } from '../client/namespace.js'
 import { BrokerError } from '../errors.js'
-import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { RequestCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { parseClusterInfo } from '../route/topic-route-data.js'
 import { Brokers } from './brokers.js'
 import type { Caller } from './callers.js'
-import { problemOf } from './problem.js'
+import { deniedAccess, problemOf } from './problem.js'
 
 /**
  * Sets `isAccepted` if a broker accepts the caller. While none can be asked, the request goes on and meets that
@@ -35,8 +35,8 @@ export async function logIn(caller: Caller, topic: string): Promise<void> {
 }
 
 function needsUser(error: unknown): boolean {
-  const isDenial = error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION
-  return isDenial && isUnauthenticated(error.remark)
+  const denial = deniedAccess(error)
+  return denial !== undefined && isUnauthenticated(denial.remark)
 }
 
 /** A broker's `authenticationWhitelist` may list sends alone. It refuses this empty one later, for another reason. */

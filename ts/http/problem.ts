@@ -8,6 +8,7 @@ import {
   InvalidArgumentError,
   NotSupportedError,
   RocketMQError,
+  RouteError,
   SendError,
   hasCause,
   isOverRate
@@ -87,6 +88,8 @@ export function problemOf(error: unknown, subject: string): Problem {
   // These are about the caller's own input.
   if (error instanceof InvalidArgumentError || error instanceof ConfigError) return invalid(error.message)
   if (error instanceof BrokerError) return refusalOf(error, subject)
+  const denial = deniedAccess(error)
+  if (denial !== undefined) return refusalOf(denial, subject)
   if (error instanceof BusyError) return problem('busy', `too many requests for ${subject} are in flight; try again`)
   if (error instanceof NotSupportedError) {
     const examples =
@@ -99,6 +102,12 @@ export function problemOf(error: unknown, subject: string): Problem {
     return problem('not-found', `${subject} does not exist; create it`)
   }
   return problem('unavailable', `no broker of ${subject} responds; try again`)
+}
+
+/** The refusal behind an error, if access was denied. A proxy checks the user already when it is asked for a route. */
+export function deniedAccess(error: unknown): BrokerError | undefined {
+  const refusal = error instanceof RouteError ? error.cause : error
+  return refusal instanceof BrokerError && refusal.responseCode === ResponseCode.NO_PERMISSION ? refusal : undefined
 }
 
 function refusalOf(cause: BrokerError, subject: string): Problem {

@@ -617,7 +617,8 @@ export class RemotingClient {
       responded: (token, entry, response) => {
         const waiter = this.#calls[token]
         if (waiter === undefined) return
-        const isRefused = response.code === ResponseCode.NO_PERMISSION || isDenialOfProxy(response)
+        const isRefused =
+          response.code === ResponseCode.NO_PERMISSION || isDenialOfProxy(response.code, response.remark)
         waiter.onResponse?.(entry, isRefused ? this.#advised(response, waiter) : response)
         this.#takeIfEnded(token, waiter)
       },

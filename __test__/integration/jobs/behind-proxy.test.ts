@@ -245,6 +245,30 @@ describe('the gRPC of a proxy', () => {
     await until('all jobs are acknowledged', () => scene.grpc.acked.length === 102, { timeoutMs: 5_000 })
   })
 
+  it('may drop the first connection, and refuse an acknowledgement in plain HTTP', async () => {
+    await using scene = await scripted('balanced')
+    scene.proxy.droppedConnections = 1
+    scene.grpc.unavailableAcks = 1
+    scene.grpc.onReceive = ({ respond }) => respond(delivery(['job']))
+    await using consumer = await startSimple(scene.proxy, 'balanced')
+    const [job] = await consumer.receive()
+    assert.equal(await consumer.ack(job!), true)
+    assert.deepEqual(scene.grpc.acked, ['any handle job'])
+  })
+
+  it('is given up on for one call, although it responds to others', async () => {
+    await using scene = await scripted('stuck', 'lively')
+    let receives = 0
+    scene.grpc.onReceive = ({ topic, respond }) => {
+      if (topic === 'lively') setTimeout(respond, 100, delivery([]))
+      else if (++receives === 2) respond(delivery(['job']))
+    }
+    const options = { mqClientApiTimeout: 1_000, pullTimeDelayMillsWhenException: 10, onError: allow(OUTAGE) }
+    await using consumer = await startWorker(scene.proxy, { topic: 'stuck', ...options })
+    consumer.consumer.subscribe('lively', '*')
+    await until('the job runs', () => consumer.received.length > 0, { timeoutMs: 60_000 })
+  })
+
   it('is told the settings again after an internal error', async () => {
     await using scene = await scripted('forgotten')
     const announcements = (): number => scene.grpc.calls.filter(method => method === 'Telemetry').length

@@ -190,18 +190,56 @@ describe('fairness between lite topics', () => {
     assert.deepEqual(calls, ['waits', 'next'])
   })
 
-  it('keeps a back-off in the member that is longer than any invisible time', async () => {
+  it('lets a back-off of a day take no place under a limit', async () => {
     await using t = await setUp(server)
     await t.send('a', 'fails')
-    const [calls, rpcHook] = [new Array<string>(), new Requests()]
+    const calls: string[] = []
     const [retry, onError] = [{ backoff: 24 * HOUR }, allow(LISTENER_FAILURE)]
-    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), retry, onError, rpcHook }
-    await using _ = await startConsumer(options, ({ body }) => {
+    const consumerGroup = await t.group(WILDCARD)
+    await t.admin.groups.update(consumerGroup, { maxInFlight: 1 })
+    await using _ = await startConsumer({ ...t.at, consumerGroup, retry, onError }, ({ body }) => {
       if (calls.push(String(body)) === 1) throw new Error('no good')
     })
     await until('it has failed', () => calls.length === 1)
     await t.send('b', 'other')
     await until('the other tenant has run', () => calls.length === 2)
-    assert.deepEqual([calls, rpcHook.handBacks], [['fails', 'other'], 0])
+    assert.deepEqual(calls, ['fails', 'other'])
+  })
+
+  it('lets a newcomer start among tenants that keep suspending themselves briefly', async () => {
+    await using t = await setUp(server)
+    for (const tenant of numbers(50)) await t.send(tenant, 'job')
+    const starts: string[] = []
+    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), consumeThreadMax: 2 }
+    await using _ = await startConsumer(options, async (_message, context) => {
+      starts.push(context.liteTopic)
+      await pause(5)
+      if (context.liteTopic !== 'newcomer') context.suspend(0)
+    })
+    await until('the workers are busy', () => starts.length >= 100)
+    await t.send('newcomer', 'job')
+    const startsBefore = starts.length
+    await until('its job has started', () => starts.includes('newcomer'))
+    assert.ok(starts.indexOf('newcomer') - startsBefore < 1_000)
+  })
+
+  it('keeps the back-off of a job that fails after its lite topic was given up', async () => {
+    await using t = await setUp(server)
+    await t.send('a', 'fails')
+    const waits: number[] = []
+    const rpcHook: RPCHook = {
+      doBeforeRequest(_address, { extFields }) {
+        if (String(extFields['handsBack']) === 'true') waits.push(Number(extFields['invisibleTime']))
+      },
+      doAfterResponse() {}
+    }
+    const [retry, onError] = [{ backoff: HOUR }, allow(LISTENER_FAILURE)]
+    const options = { ...t.at, consumerGroup: await t.group(), retry, onError, rpcHook }
+    await using consumer = await startConsumer(options, async () => {
+      await consumer.unsubscribe('a')
+      throw new Error('no good')
+    })
+    await consumer.subscribe('a')
+    assert.deepEqual(await until('it is handed back', () => waits.length > 0 && waits), [HOUR])
   })
 })

@@ -56,6 +56,18 @@ describe('a schedule with a lite topic', () => {
     }
   })
 
+  it('can be set again after an added broker has moved its lite topic', async () => {
+    await using first = await startServer({ config: { brokerName: 'broker-a' } })
+    await using admin = await startAdmin(first)
+    await admin.topics.create(topic, LITE_PARENT)
+    for (const name of numbers(8)) await admin.schedules.set(name, settingsFor(name))
+    await using _ = await startServer({ nameServers: [first.nameServerAddress], config: { brokerName: 'broker-b' } })
+    await until('both have registered', async () => (await admin.brokers.list()).length === 2)
+    await admin.topics.create(topic, LITE_PARENT, { brokers: ['broker-b'] })
+    for (const name of numbers(8))
+      assert.equal((await admin.schedules.set(name, settingsFor(name))).brokerName, 'broker-a')
+  })
+
   it('fires on the broker to which producers send that lite topic', async () => {
     await using first = await startServer({ config: { brokerName: 'broker-a' } })
     await using _ = await startServer({ nameServers: [first.nameServerAddress], config: { brokerName: 'broker-b' } })

@@ -48,6 +48,8 @@ export class FakeGrpc {
   readonly calls: string[] = []
   /** The receipt handles that were acknowledged. */
   readonly acked: string[] = []
+  /** For so many further acknowledgements it responds as a balancer without a proxy behind it. */
+  unavailableAcks = 0
   /** By default a receive is held for good. */
   onReceive: (receive: Receive) => void = () => undefined
   readonly #server = createServer()
@@ -73,6 +75,10 @@ export class FakeGrpc {
   #serve(stream: ServerHttp2Stream, method: string): void {
     this.calls.push(method)
     stream.on('error', () => undefined)
+    if (method === 'AckMessage' && this.unavailableAcks-- > 0) {
+      stream.respond({ ':status': 503, 'content-type': 'text/plain' })
+      return void stream.end('no healthy upstream')
+    }
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
     stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('data', (chunk: Buffer) => {

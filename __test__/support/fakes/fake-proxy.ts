@@ -33,6 +33,8 @@ export class FakeProxy {
   readonly requests: NativeFrame[] = []
   /** Where gRPC connections go. */
   grpcAddress: string
+  /** So many further gRPC connections are closed at once. */
+  droppedConnections = 0
   readonly #server: Server
   readonly #front = createServer(socket => this.#accept(socket))
   readonly #sockets = new Set<Socket>()
@@ -77,6 +79,7 @@ export class FakeProxy {
     socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket))
     socket.setNoDelay(true).once('data', first => {
       const isGrpc = first.toString('latin1', 0, 3) === 'PRI'
+      if (isGrpc && this.droppedConnections-- > 0) return void socket.destroy()
       const inner = connect(portOf(isGrpc ? this.grpcAddress : this.#remoting.address), '127.0.0.1')
       inner.setNoDelay(true).on('error', () => socket.destroy())
       socket.on('close', () => inner.destroy())

@@ -83,9 +83,12 @@ export class ScheduleAdmin {
         { reason: 'notFound' }
       )
     }
-    const having = route && brokersHaving(topic, liteTopic, route)
+    const existing = entries.find(isFiring) ?? entries[0]
+    // A lite topic moves when a broker is added or away. That must not fail the call that every process makes at its start.
+    const isSameLiteTopic = existing !== undefined && decodeMessage(existing.body).liteTopic === liteTopic
+    const having = route && brokersHaving(topic, isSameLiteTopic ? undefined : liteTopic, route)
     const destination = liteTopic === undefined ? `topic ${topic}` : `lite topic ${liteTopic} of ${topic}`
-    let firesOn = (entries.find(isFiring) ?? entries[0])?.info.brokerName
+    let firesOn = existing?.info.brokerName
     if (firesOn === undefined) {
       // The first broker keeps the first proposal, so callers that race agree.
       await put(brokers[0]!, this.#propose(destination, having, brokers), true)

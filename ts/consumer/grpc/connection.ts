@@ -2,12 +2,12 @@
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2'
 import { connect, constants } from 'node:http2'
 import type { Socket } from 'node:net'
-import { ConnectionError, NotSupportedError, ProtocolError, TimeoutError, toError } from '../../errors.js'
+import { ConnectionError, ProtocolError, TimeoutError, toError } from '../../errors.js'
 import { timers } from '../../timers.js'
 import type { Field } from './protobuf.js'
 import { Decoded, encode } from './protobuf.js'
 import type { Method } from './status.js'
-import { WITHOUT_POP, errorOfCall } from './status.js'
+import { errorOfCall } from './status.js'
 
 /** The limit of a call's whole response. A broker sends the proxy at most 16 MiB for one pop. */
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024
@@ -15,6 +15,8 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024
 const WINDOW_BYTES = 16 * 1024 * 1024
 /** Each gRPC message follows a flag for compression and its length. */
 const PREFIX_BYTES = 5
+/** The proxy fails a receive that has no deadline. It is generous, because it would also cut off a slow response. */
+export const DEADLINE_MS = 120_000
 
 export interface CallOptions {
   readonly headers: OutgoingHttpHeaders
@@ -35,12 +37,16 @@ export class Connection {
   readonly #session: ClientHttp2Session
   /** How far the connection has come: `open` once the peer has spoken HTTP/2. */
   #stage: 'connecting' | 'connected' | 'open' = 'connecting'
+  readonly #socket: Socket
   #lastDataMs = timers.now()
+  /** When a part of a message last arrived whose rest was still on its way. Other responses may be behind it. */
+  #lastBusyMs = 0
   #failure: Error | undefined
 
   /** @param socket a socket to that address that is still connecting */
   constructor(address: string, socket: Socket) {
     this.#address = address
+    this.#socket = socket
     this.#session = connect(`http://${address}`, {
       createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
@@ -73,13 +79,20 @@ export class Connection {
       let metadata: IncomingHttpHeaders = {}
       let cause: Error | undefined
       // A call that fails at once has its status in the headers, and no trailers.
-      stream.on('response', received => (metadata = received))
+      stream.on('response', received => {
+        metadata = received
+        if (received['content-type']?.startsWith('application/grpc') === true) return
+        // A balancer responds like this while it has no proxy to pass the call to.
+        reject(this.#lost(`the response to ${method} has the HTTP status ${received[':status']}, and is not gRPC`))
+        stream.close(constants.NGHTTP2_CANCEL)
+      })
       stream.on('trailers', received => (metadata = received))
       stream.on('error', (error: Error) => (cause = error))
       stream.on('data', (chunk: Buffer) => {
         this.#lastDataMs = timers.now()
         try {
           reader.add(chunk)
+          if (reader.isWithinMessage) this.#lastBusyMs = this.#lastDataMs
         } catch (error) {
           reject(toError(error))
           stream.close(constants.NGHTTP2_CANCEL)
@@ -102,36 +115,41 @@ export class Connection {
   }
 
   /**
-   * Waits for a response, and closes the connection if nothing arrives on it for so long. On a slow link the response
-   * may be behind the messages of other calls, so any data counts as progress.
+   * Waits for the response of a call. The time runs only while no large message is arriving, which may delay it on a
+   * slow link. A timeout cancels the call, and closes the connection if nothing at all has arrived meanwhile.
    */
-  async unlessSilent<T>(timeoutMs: number, response: Promise<T>): Promise<T> {
+  within<T>(timeoutMs: number, call: Call, response: Promise<T>): Promise<T> {
     const startMs = timers.now()
+    const address = this.#address
     let timer: NodeJS.Timeout | undefined
-    const check = (): void => {
-      if (timer === undefined) return
-      const leftMs = Math.max(startMs, this.#lastDataMs) + timeoutMs - timers.now()
-      if (leftMs > 0) return wait(leftMs)
-      const address = this.#address
-      this.close(
-        new TimeoutError(`the proxy ${address} did not respond within ${timeoutMs} ms`, timeoutMs, { address })
-      )
-    }
-    // After a busy event loop, timers fire before the sockets are read.
-    const wait = (ms: number): void => void (timer = timers.setTimeout(() => timers.setImmediate(check), ms))
-    wait(timeoutMs)
-    try {
-      return await response
-    } finally {
+    const timedOut = new Promise<never>((_, reject) => {
+      const check = (): void => {
+        if (timer === undefined) return
+        const endMs = Math.min(Math.max(startMs, this.#lastBusyMs) + timeoutMs, startMs + DEADLINE_MS + timeoutMs)
+        if (endMs > timers.now()) return wait(endMs - timers.now())
+        const error = new TimeoutError(`the proxy ${address} did not respond within ${timeoutMs} ms`, timeoutMs, {
+          address
+        })
+        reject(error)
+        if (this.#lastDataMs <= startMs) this.close(error)
+        else call.cancel()
+      }
+      // After a busy event loop, timers fire before the sockets are read.
+      const wait = (ms: number): void => void (timer = timers.setTimeout(() => timers.setImmediate(check), ms))
+      wait(timeoutMs)
+    })
+    return Promise.race([response, timedOut]).finally(() => {
       timers.clearTimeout(timer)
       timer = undefined
-    }
+    })
   }
 
   /** Cancels the calls in flight, which fail with this error. */
   close(reason: Error): void {
     this.#failure ??= reason
     this.#session.destroy()
+    // After the proxy has announced that it stops, the session would wait for the peer to close the socket.
+    this.#socket.destroy()
   }
 
   #request(method: Method, headers: OutgoingHttpHeaders): ClientHttp2Stream {
@@ -155,20 +173,11 @@ export class Connection {
     return this.#failure ?? this.#lost(cause?.message ?? `it closed during ${method}`, cause)
   }
 
-  #lost(why: string, cause: unknown): Error {
+  #lost(why: string, cause?: unknown): Error {
     const address = this.#address
     const outage = this.#stage === 'connecting'
     return new ConnectionError(`the gRPC connection to the proxy ${address} failed: ${why}`, address, { cause, outage })
   }
-}
-
-/** The error for a proxy whose port accepts connections, and does not speak gRPC. */
-export function withoutGrpc(address: string, cause: unknown): Error {
-  return new NotSupportedError(
-    `${address} is Apache's proxy, which serves POP only over gRPC, and this port does not speak gRPC; set ` +
-      `enableRemotingLocalProxyGrpc on the proxy, ${WITHOUT_POP}`,
-    { cause }
-  )
 }
 
 /** Cuts the bytes of a response into its messages. */
@@ -184,6 +193,10 @@ class MessageReader {
   constructor(address: string, onMessage: CallOptions['onMessage']) {
     this.#address = address
     this.#onMessage = onMessage
+  }
+
+  get isWithinMessage(): boolean {
+    return this.#length > 0
   }
 
   /** @throws ProtocolError */

@@ -11,7 +11,7 @@ import { timers } from '../../timers.js'
 import type { SendBackContext } from '../member/send-back.js'
 import type { Subscriptions } from '../subscription/subscriptions.js'
 import type { Call } from './connection.js'
-import { Connection, withoutGrpc } from './connection.js'
+import { Connection, DEADLINE_MS } from './connection.js'
 import type { Decoded, Field } from './protobuf.js'
 import { openSocket, signatureOf } from './security.js'
 import type { Method } from './status.js'
@@ -22,8 +22,6 @@ const HEARTBEAT_MS = 10_000
 const IDLE_MS = 60_000
 /** How long the proxy waits for a broker (`proxy/processor/MessagingProcessor.java#DEFAULT_TIMEOUT_MILLS`). */
 const BROKER_TIMEOUT_MS = 3_000
-/** The proxy fails a receive that has no deadline. It is generous, because it would also cut off a slow response. */
-const DEADLINE = '120S'
 /** A simple consumer renews its leases itself, whereas the proxy would do that for a push consumer. */
 const SIMPLE_CONSUMER = 3
 const LANGUAGE_NODE_JS = 8
@@ -80,6 +78,11 @@ export class Session {
     this.#context = context
     this.#clientId = encodeURI(`${clientId}@${randomUUID().slice(0, 8)}`)
     this.#tls = config.tls && new TlsRenewal(config.tls)
+  }
+
+  /** Whether the port has accepted the last connection, and has never spoken HTTP/2. */
+  get isMute(): boolean {
+    return !this.#hasSpokenGrpc && this.#connection?.isMute === true
   }
 
   /** Connects and announces this client, unless the proxy knows it. */
@@ -142,38 +145,32 @@ export class Session {
   }
 
   /** The stream stays open, as with Apache's SDKs, and each later reply replaces the settings. */
-  #announce(connection: Connection): Promise<GroupSettings> {
+  async #announce(connection: Connection): Promise<GroupSettings> {
     const startMs = timers.now()
-    const reply = new Promise<GroupSettings>((resolve, reject) => {
-      const onMessage = (command: Decoded): void => {
-        if (command.has(1)) this.check('Telemetry', command.message(1))
-        if (!command.has(2)) return
-        const settings = groupSettingsOf(command.message(2))
-        if (this.#telemetry === call && this.#settings !== undefined) this.#settings = Promise.resolve(settings)
-        resolve(settings)
-      }
-      this.#telemetry?.end()
-      const call = connection.call('Telemetry', { headers: this.#headers(), onMessage })
-      const ended = (error: Error): void => {
+    let onSettings: (settings: GroupSettings) => void
+    const reply = new Promise<GroupSettings>(resolve => (onSettings = resolve))
+    const onMessage = (command: Decoded): void => {
+      if (command.has(1)) this.check('Telemetry', command.message(1))
+      if (!command.has(2)) return
+      const settings = groupSettingsOf(command.message(2))
+      if (this.#telemetry === call && this.#settings !== undefined) this.#settings = Promise.resolve(settings)
+      onSettings(settings)
+    }
+    this.#telemetry?.end()
+    const call = connection.call('Telemetry', { headers: this.#headers(), onMessage })
+    this.#telemetry = call
+    const ended = call.ended
+      .finally(() => {
         if (this.#telemetry === call) this.#settings = undefined
-        reject(error)
-      }
-      const early = new ConnectionError(`the proxy ${this.address} did not reply to the settings`, this.address)
-      call.ended.then(() => ended(early), ended)
-      call.write(this.#settingsCommand())
-      this.#telemetry = call
-    })
-    return connection.unlessSilent(this.#timeoutMs(0), reply).then(
-      settings => {
-        this.#hasSpokenGrpc = true
-        this.roundTripMs = timers.now() - startMs
-        return settings
-      },
-      (error: unknown) => {
-        // A proxy that starts or stops may also close a connection at once.
-        throw connection.isMute && !this.#hasSpokenGrpc && !this.#isClosed ? withoutGrpc(this.address, error) : error
-      }
-    )
+      })
+      .then(() => {
+        throw new ConnectionError(`the proxy ${this.address} did not reply to the settings`, this.address)
+      })
+    call.write(this.#settingsCommand())
+    const settings = await connection.within(this.#timeoutMs(0), call, Promise.race([reply, ended]))
+    this.#hasSpokenGrpc = true
+    this.roundTripMs = timers.now() - startMs
+    return settings
   }
 
   #settingsCommand(): Field[] {
@@ -232,12 +229,12 @@ export class Session {
     const connection = this.#connection
     if (connection === undefined) throw this.#closedError()
     const messages: Decoded[] = []
-    const headers = { ...this.#headers(), 'grpc-timeout': DEADLINE }
+    const headers = { ...this.#headers(), 'grpc-timeout': `${DEADLINE_MS}m` }
     const call = connection.call(method, { headers, onMessage: message => messages.push(message) })
     call.write(request)
     call.end()
     this.#calls.add(call)
-    await connection.unlessSilent(this.#timeoutMs(heldMs), call.ended).finally(() => this.#calls.delete(call))
+    await connection.within(this.#timeoutMs(heldMs), call, call.ended).finally(() => this.#calls.delete(call))
     return messages
   }
 

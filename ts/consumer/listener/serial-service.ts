@@ -177,9 +177,10 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     }
     serialQueue.again(again, messages.length)
     if (dead.length > 0) this.finish(processQueue, dead)
-    this.inFlight.ended(processQueue)
     if (pauseMs === undefined) this.advance(serialQueue)
     else this.scheduleAfter(pauseMs, serialQueue)
+    // This comes last, because it hands a dropped lite topic back, which has to know its wait by then.
+    this.inFlight.ended(processQueue)
     this.work()
   }
 

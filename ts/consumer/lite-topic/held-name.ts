@@ -1,12 +1,13 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
-import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { PoppedMessages } from '../pop/popped-messages.js'
 import type { Batch } from './batch.js'
 import { OVERRUN_MS } from './turn-size.js'
 
 /** For how long a lite topic may wait in the member during one turn, in all. Longer waits are the broker's. */
 const MAX_OWN_WAIT_MS = 1_000
+/** The longest invisible time that the broker takes: three days. A longer back-off is cut to it. */
+const MAX_BROKER_WAIT_MS = 3 * 24 * 3_600_000
 
 /** One turn of a lite topic: its unfinished messages, and the time that it has used. */
 export class HeldName extends PoppedMessages {
@@ -33,6 +34,10 @@ export class HeldName extends PoppedMessages {
     return this.#firstCallMs === undefined ? 0 : timers.now() - this.#firstCallMs
   }
 
+  get canHandBack(): boolean {
+    return this.#canHandBack
+  }
+
   /** Whether its remaining messages should go back to the broker, so that other lite topics get the worker. */
   get hasOverrun(): boolean {
     return this.#canHandBack && this.spentMs > OVERRUN_MS
@@ -55,10 +60,9 @@ export class HeldName extends PoppedMessages {
    */
   planWait(ms: number): 'member' | 'broker' {
     this.#waitedMs += ms
-    const isForBroker = this.#isLimited || this.#waitedMs > MAX_OWN_WAIT_MS
-    // A back-off may be longer than the longest invisible time.
-    if (!this.#canHandBack || !isForBroker || ms > MAX_INVISIBLE_TIME_MS) return 'member'
-    this.#brokerWaitMs = Math.ceil(ms)
+    const isForBroker = this.dropped || this.#isLimited || this.#waitedMs > MAX_OWN_WAIT_MS
+    if (!this.#canHandBack || !isForBroker) return 'member'
+    this.#brokerWaitMs = Math.min(Math.ceil(ms), MAX_BROKER_WAIT_MS)
     return 'broker'
   }
 

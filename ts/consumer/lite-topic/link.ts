@@ -1,4 +1,3 @@
-import { featuresIn } from '../../client/broker-features.js'
 import { Backoff } from '../../client/backoff.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { patient } from '../../client/patient.js'
@@ -271,7 +270,7 @@ export class Link {
     if (code === ResponseCode.SUCCESS || code === ResponseCode.POLLING_TIMEOUT) return response
     if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       throw new BrokerError(code, remark, address, request.code, response.extFields)
-    const remedy = featuresIn(response).isProxy
+    const remedy = instance.features.latest(address)?.isProxy
       ? "the address is that of Apache's proxy, so connect to the name server behind it"
       : 'upgrade it (RocketMQ 5.5)'
     throw new NotSupportedError(

@@ -163,6 +163,18 @@ export class LiteService extends SerialService<Context> implements Arrivals {
     super.scheduleAfter(pauseMs, serialQueue)
   }
 
+  /**
+   * A lite topic that finds no free worker after its wait goes to the end of the broker's round. Waiting here, enough of
+   * them would keep the member from fetching any other.
+   */
+  protected override resume(serialQueue: SerialQueue): void {
+    const held = serialQueue.processQueue as HeldName
+    const hasWaited = serialQueue.pause !== undefined && !this.isDoomed(serialQueue.peek(1)[0]!)
+    if (!hasWaited || !held.canHandBack || held.dropped || this.capacity > 0) return super.resume(serialQueue)
+    this.turnSize.recordWait(held.finished, held.spentMs)
+    this.drop(serialQueue.id!)
+  }
+
   protected override isDoomed(message: MessageExt): boolean {
     return this.#faults.has(message)
   }

@@ -1,7 +1,7 @@
 /** POP over gRPC, which is the only way in which Apache's proxy serves it. Only a client behind a proxy loads this. */
 import { ConfigError, NotSupportedError, ProtocolError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
-import { pauseInBackground } from '../../timers.js'
+import { pause, pauseInBackground } from '../../timers.js'
 import type { Change, PopRequest, PopResponse } from './requests.js'
 import { isReadInOrder } from './requests.js'
 import type { ProxyCheckpoint } from './transport.js'
@@ -20,6 +20,7 @@ const MIN_INVISIBLE_TIME_MS = 10_000
 /** A receive counts as held once it has taken this long, and so many round trips besides. */
 const HELD_AFTER_MS = 50
 const HELD_AFTER_ROUND_TRIPS = 3
+const SECOND_TRY_MS = 500
 
 /** The POP requests of one consumer group to one proxy. */
 export class ProxyRequests {
@@ -43,7 +44,7 @@ export class ProxyRequests {
 
   async pop(request: PopRequest): Promise<PopResponse<ProxyCheckpoint>> {
     this.#checkSupported(request)
-    const settings = await this.#session.settings()
+    const settings = await this.#settings()
     this.#compareLimits(settings)
     const { records, checkpoints, checkpointOfEach } = await this.#receive(request)
     return {
@@ -98,6 +99,21 @@ export class ProxyRequests {
     return this.#session.close()
   }
 
+  /** A port without gRPC just drops the connection. So does a balancer now and then, which a second try tells apart. */
+  async #settings(isSecondTry = false): Promise<GroupSettings> {
+    try {
+      return await this.#session.settings()
+    } catch (cause) {
+      if (!this.#session.isMute) throw cause
+      if (!isSecondTry) return pause(SECOND_TRY_MS).then(() => this.#settings(true))
+      throw new NotSupportedError(
+        `${this.#session.address} is Apache's proxy, which serves POP only over gRPC, and this port does not speak ` +
+          `gRPC; set enableRemotingLocalProxyGrpc on the proxy, ${WITHOUT_POP}`,
+        { cause }
+      )
+    }
+  }
+
   #checkSupported({ subscription: { topic }, renews, invisibleTimeMs }: PopRequest): void {
     const { instance, retryTopic } = this.#context
     const refusal = (reason: string): Error =>
@@ -108,6 +124,9 @@ export class ProxyRequests {
     if (isReadInOrder(topic) && topic !== retryTopic) throw refusal(`it cannot pop a retry topic; ${WITHOUT_POP}`)
     if (instance.config.rpcHook.length > 0) {
       throw refusal(`it serves POP over gRPC, where the option rpcHook has no effect; remove the hook, ${WITHOUT_POP}`)
+    }
+    if (/[^ -~]/.test(instance.config.credentials?.accessKey ?? '')) {
+      throw refusal('it serves POP over gRPC, which takes only a user whose name is ASCII')
     }
     // A `receive()` changes the invisible time of what it returns.
     if (renews && invisibleTimeMs < MIN_INVISIBLE_TIME_MS) {

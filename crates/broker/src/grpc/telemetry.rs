@@ -216,8 +216,9 @@ fn join_as_consumer(
     if is_lite {
         let quota = LiteGroup::of(&config).map_or(DEFAULT_QUOTA, |lite| lite.quota());
         subscription.lite_subscription_quota = Some(quota.try_into().unwrap_or(i32::MAX));
-        subscription.max_lite_topic_size = Some(LITE_TOPIC_MAX_LENGTH as i32);
     }
+    // Apache's proxy tells this to every consumer, and this package's client concludes from it that `suspend` works.
+    subscription.max_lite_topic_size = Some(LITE_TOPIC_MAX_LENGTH as i32);
     let client = touch(call)?;
     {
         let mut state = client.state.lock();
