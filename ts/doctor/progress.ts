@@ -158,19 +158,20 @@ export function lossFindings(group: string, before: Progress | undefined, after:
 export function backlogFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
   if (before === undefined) return []
   const waiting = `group ${group} has ${counted(after.lag, 'message')} waiting`
-  const old = after.queues.find(({ lite, oldestAgeMs = 0 }) => lite && oldestAgeMs > STUCK_MS)
-  if (old !== undefined) {
-    return [
-      warning(
-        `${waiting}, the oldest for more than ${span(STUCK_MS)}`,
-        `check that its consumers run; rocketmq-native lite ls -t ${asArgument(old.queue.topic)} -g ${asArgument(group)} --by-lag lists the lite topics that are behind`
-      )
-    ]
-  }
   // More members would not help then.
   const limit = blockingLimit(after.reported)
   const cause = limit === undefined ? '' : `; it is at its limit of ${limit}`
   const raise = `rocketmq-native groups update ${asArgument(group)} --${after.reported.limits?.reached === 'rateLimit' ? 'rate-limit' : 'max-in-flight'} raises the limit`
+  const old = after.queues.find(({ lite, oldestAgeMs = 0 }) => lite && oldestAgeMs > STUCK_MS)
+  if (old !== undefined) {
+    const list = `rocketmq-native lite ls -t ${asArgument(old.queue.topic)} -g ${asArgument(group)} --by-lag lists the lite topics that are behind`
+    return [
+      warning(
+        `${waiting}, the oldest for more than ${span(STUCK_MS)}${cause}`,
+        `${limit === undefined ? 'check that its consumers run' : raise}; ${list}`
+      )
+    ]
+  }
   const offsets = new Map(before.queues.map(each => [each.queue.key, oldestWaitingOffset(each, after.reported)]))
   const standing = after.queues.filter(each =>
     oldestWaitingOffset(each, after.reported)?.eq(offsets.get(each.queue.key) ?? -1)

@@ -30,7 +30,10 @@ export interface QueueLag {
   readonly inflight: Long
   /** The store time of the last consumed message, in milliseconds since the epoch; 0 if unknown. */
   readonly lastTimestamp: number
-  /** Age of the oldest waiting message, in milliseconds. Absent when nothing waits, or the broker does not report it. */
+  /**
+   * Age of the oldest waiting message, in milliseconds. Absent when nothing waits, or the broker does not report it.
+   * Lite topics whose suspension or back-off the broker holds do not count, so it is 0 if they have the whole lag.
+   */
   readonly oldestAgeMs?: number
   /**
    * Messages that retention deleted before the group consumed them. They are not part of `lag`, and are counted until the

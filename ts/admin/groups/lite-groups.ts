@@ -64,7 +64,7 @@ export async function readLiteLag(
   if (!(await isLiteGroupOf(requests, [{ address }], group, parent, options))) return undefined
 
   const info = await readLiteGroupInfo(requests, address, { group }, options)
-  const [lag, oldest] = [info.long('totalLagCount'), info.number('earliestUnconsumedTimestamp')]
+  const lag = info.long('totalLagCount')
   const [first] = rows
   // Our broker reports the sums as one row. Apache's reports the parent's queues as unread.
   const isSum = rows.length === 1 && (first!.consumerOffset.gt(0) || first!.lag.eq(lag))
@@ -80,5 +80,14 @@ export async function readLiteLag(
         inflightUnknown: true,
         lastTimestamp: 0
       }
-  return { ...row, lite: true, ...(row.lag.gt(0) && oldest > 0 && { oldestAgeMs: Math.max(0, Date.now() - oldest) }) }
+  const oldestAgeMs = row.lag.gt(0) ? oldestDueAgeMs(info) : undefined
+  return { ...row, lite: true, ...(oldestAgeMs !== undefined && { oldestAgeMs }) }
+}
+
+/** Our broker adds `earliestDueTimestamp` while lite topics wait there. It leaves those out, and is -1 if all wait. */
+function oldestDueAgeMs(info: ResponseBody): number | undefined {
+  const hasWaits = info.members['earliestDueTimestamp'] !== undefined
+  const storedAt = info.number(hasWaits ? 'earliestDueTimestamp' : 'earliestUnconsumedTimestamp')
+  if (storedAt > 0) return Math.max(0, Date.now() - storedAt)
+  return hasWaits ? 0 : undefined
 }

@@ -180,6 +180,7 @@ export class Link {
       maxNames: wantedNames,
       maxPerName: turnSize,
       runsAhead: true,
+      renews: true,
       reportsGaps: true,
       bname: brokerName
     }

@@ -4,15 +4,21 @@
 //! batch itself. So no count can leak, and no step walks all batches while the clock moves forward.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
 
+use rocketmq_env::Clock;
 use smol_str::SmolStr;
 
 use super::failures::KeptFailure;
+use crate::clients::channel::ClientChannel;
+use crate::clients::renewer::Renewer;
 use crate::meta::order_info::OrderInfo;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// A member has one of its messages.
+    /// A member has one of its messages. While that member has time to renew, `until_ms` may have passed. The batch
+    /// then stays due, so that the first check after the member is late or disconnected opens it.
     Leased { until_ms: i64 },
     /// It was handed back with a wait.
     Waiting { until_ms: i64 },
@@ -33,6 +39,28 @@ impl Phase {
     }
 }
 
+/// The last pop or renewal of a member that renews its leases by the connection clock.
+#[derive(Debug)]
+pub(crate) struct Renewal {
+    renewer: Renewer,
+    lease: Duration,
+    connection_clock: Arc<dyn Clock>,
+}
+
+impl Renewal {
+    pub(crate) fn new(channel: &dyn ClientChannel, invisible_time: i64, connection_clock: &Arc<dyn Clock>) -> Self {
+        Self {
+            renewer: Renewer::new(channel, &**connection_clock),
+            lease: Duration::from_millis(invisible_time.unsigned_abs()),
+            connection_clock: Arc::clone(connection_clock),
+        }
+    }
+
+    fn has_time_left(&self) -> bool {
+        self.renewer.time_left(self.lease, &*self.connection_clock).is_some()
+    }
+}
+
 /// The messages of one name that a pop has delivered.
 #[derive(Debug)]
 pub(crate) struct Batch {
@@ -41,6 +69,8 @@ pub(crate) struct Batch {
     pub(crate) start: i64,
     /// Why one of its messages has failed, for the next delivery of that message.
     pub(crate) failure: Option<KeptFailure>,
+    /// It keeps the member's messages leased, and has no effect on those that were handed back.
+    pub(crate) renewal: Option<Renewal>,
     /// The member has handed back the messages from this offset on.
     returned_from: i64,
     phase: Phase,
@@ -48,7 +78,7 @@ pub(crate) struct Batch {
 
 impl Batch {
     pub(crate) fn new(info: OrderInfo, start: i64) -> Self {
-        Self { info, start, failure: None, returned_from: i64::MAX, phase: Phase::Over }
+        Self { info, start, failure: None, renewal: None, returned_from: i64::MAX, phase: Phase::Over }
     }
 
     /// Whether the member may still change a message. A renewal that a hand-back has overtaken must not undo it.
@@ -66,13 +96,32 @@ impl Batch {
         self.returned_from = self.returned_from.min(first);
     }
 
-    fn phase_at(&mut self, now_ms: i64) -> Phase {
-        let Some(left_ms) = self.info.blocks_for(None, now_ms) else { return Phase::Over };
-        let leased = self.info.pending().filter(|offset| !self.info.is_handed_back(*offset));
-        match leased.map(|offset| self.info.visible_at(offset)).max() {
-            Some(until_ms) if until_ms > now_ms => Phase::Leased { until_ms },
-            _ => Phase::Waiting { until_ms: now_ms.saturating_add(left_ms) },
+    /// The offsets of the messages that a member has.
+    pub(crate) fn leased(&self) -> impl Iterator<Item = i64> {
+        let is_leased = matches!(self.phase, Phase::Leased { .. });
+        is_leased.then(|| self.not_handed_back()).into_iter().flatten()
+    }
+
+    /// When its wait ends; `None` unless it was handed back with a wait that still lasts.
+    pub(crate) fn waits_until_ms(&self) -> Option<i64> {
+        match self.phase {
+            Phase::Waiting { until_ms } => Some(until_ms),
+            Phase::Leased { .. } | Phase::Over => None,
         }
+    }
+
+    fn not_handed_back(&self) -> impl Iterator<Item = i64> {
+        self.info.pending().filter(|offset| !self.info.is_handed_back(*offset))
+    }
+
+    fn phase_at(&mut self, now_ms: i64) -> Phase {
+        let closed_for_ms = self.info.blocks_for(None, now_ms);
+        if let Some(until_ms) = self.not_handed_back().map(|offset| self.info.visible_at(offset)).max()
+            && (until_ms > now_ms || self.renewal.as_ref().is_some_and(Renewal::has_time_left))
+        {
+            return Phase::Leased { until_ms };
+        }
+        closed_for_ms.map_or(Phase::Over, |left_ms| Phase::Waiting { until_ms: now_ms.saturating_add(left_ms) })
     }
 }
 
@@ -109,10 +158,13 @@ impl Batches {
         self.get(name).is_some_and(|batch| batch.phase != Phase::Over)
     }
 
-    /// The unacknowledged messages of the batches that close their names.
-    pub(crate) fn invisible_messages(&self) -> usize {
-        let closing = self.by_name.values().filter(|batch| batch.phase != Phase::Over);
-        closing.map(|batch| batch.info.pending().count()).sum()
+    pub(crate) fn is_waiting(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|batch| batch.waits_until_ms().is_some())
+    }
+
+    /// How many messages the members have.
+    pub(crate) fn leased_messages(&self) -> usize {
+        self.by_name.values().map(|batch| batch.leased().count()).sum()
     }
 
     pub(crate) fn insert(&mut self, name: &SmolStr, batch: Batch, now_ms: i64) {

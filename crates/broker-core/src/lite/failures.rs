@@ -36,6 +36,10 @@ pub(crate) struct KeptFailure {
 }
 
 impl KeptFailure {
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
     /// Adds the failure to the properties of the record at `place`, and returns the record's new end. What follows
     /// the record moves with that end.
     pub(crate) fn write_into(&self, records: &mut Vec<u8>, place: Range<usize>) -> usize {

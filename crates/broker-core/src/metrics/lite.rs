@@ -15,6 +15,8 @@ use smol_str::SmolStr;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::limits;
+use crate::lite::batches::Batch;
+use crate::lite::failures::KeptFailure;
 use crate::lite::group::Group;
 use crate::lite::state::Parent;
 use crate::lite::topic::{LiteTopic, Span};
@@ -105,8 +107,12 @@ pub(super) struct Progress {
     pub(super) end: i64,
     pub(super) lag: i64,
     pub(super) in_flight: i64,
+    /// The lag of the names that wait after a hand-back, which no member could take.
+    pub(super) postponed: i64,
     /// Store time of the oldest unconsumed message, among the names whose last messages are the oldest.
     pub(super) oldest_ms: Option<i64>,
+    /// The same without the names that wait after a hand-back.
+    pub(super) oldest_due_ms: Option<i64>,
 }
 
 /// What a group has in the names that were added so far.
@@ -114,13 +120,15 @@ struct Tally {
     viewer: Viewer,
     progress: Progress,
     largest: Least<(Reverse<i64>, Lagging)>,
-    oldest: Least<(i64, Lagging)>,
+    oldest_due: Least<(i64, Lagging)>,
+    oldest_postponed: Least<(i64, Lagging)>,
 }
 
 impl Tally {
     /// It keeps `count` names for each of its lists.
     fn new(viewer: Viewer, count: usize) -> Self {
-        Self { viewer, progress: Progress::default(), largest: Least::new(count), oldest: Least::new(count.max(16)) }
+        let (oldest_due, oldest_postponed) = (Least::new(count.max(16)), Least::new(count.max(16)));
+        Self { viewer, progress: Progress::default(), largest: Least::new(count), oldest_due, oldest_postponed }
     }
 
     fn add(&mut self, parent: &Parent, name: &str, topic: &LiteTopic) {
@@ -133,7 +141,12 @@ impl Tally {
             let position = span.first_position + ((span.last_position - span.first_position) as f64 * share) as i64;
             let lagging: Lagging = (name.into(), span.into(), offset);
             self.largest.add((Reverse(span.next - offset), lagging.clone()));
-            self.oldest.add((position, lagging));
+            if parent.groups.get(&*self.viewer.group).is_some_and(|group| group.batches.is_waiting(name)) {
+                self.progress.postponed += span.next - offset;
+                self.oldest_postponed.add((position, lagging));
+            } else {
+                self.oldest_due.add((position, lagging));
+            }
         }
     }
 }
@@ -172,10 +185,10 @@ fn measure(core: &Core, viewer: Viewer, parent: &str, count: usize) -> Result<(P
 
 /// Adds what is in flight, and the times, which take reads.
 fn complete(core: &Core, tally: Tally, parent: &str) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
-    let (count, Tally { viewer, mut progress, largest, oldest }) = (tally.largest.limit, tally);
-    let in_flight = |group: &Group| group.batches.invisible_messages();
+    let (count, Tally { viewer, mut progress, largest, oldest_due, oldest_postponed }) = (tally.largest.limit, tally);
+    let in_flight = |group: &Group| group.batches.leased_messages();
     let in_flight = core.writer.lite.view(|state| state.parents.get(parent)?.groups.get(&*viewer.group).map(in_flight));
-    progress.in_flight = (in_flight.unwrap_or(0) as i64).min(progress.lag);
+    progress.in_flight = (in_flight.unwrap_or(0) as i64).min(progress.lag - progress.postponed);
     let info = |(name, span, offset): Lagging| {
         let mut reader = core.writer.lite.reader(parent, &name, span.into());
         let offset = offset.max(reader.min_offset()?);
@@ -184,8 +197,14 @@ fn complete(core: &Core, tally: Tally, parent: &str) -> Result<(Progress, [Vec<L
         Ok(LagInfo { lite_topic: name, lag_count, earliest_unconsumed_timestamp })
     };
     let largest = largest.heap.into_sorted_vec().into_iter().map(|(_, it)| info(it)).collect::<Result<_, Refusal>>()?;
-    let mut oldest: Vec<_> = oldest.heap.into_iter().map(|(_, it)| info(it)).collect::<Result<_, Refusal>>()?;
-    oldest.retain(|info| info.earliest_unconsumed_timestamp >= 0);
+    let with_times = |names: Least<(i64, Lagging)>| {
+        let mut infos: Vec<_> = names.heap.into_iter().map(|(_, it)| info(it)).collect::<Result<_, Refusal>>()?;
+        infos.retain(|info| info.earliest_unconsumed_timestamp >= 0);
+        Ok::<_, Refusal>(infos)
+    };
+    let mut oldest = with_times(oldest_due)?;
+    progress.oldest_due_ms = oldest.iter().map(|info| info.earliest_unconsumed_timestamp).min();
+    oldest.extend(with_times(oldest_postponed)?);
     oldest.sort_by_key(|info| info.earliest_unconsumed_timestamp);
     progress.oldest_ms = oldest.first().map(|info| info.earliest_unconsumed_timestamp);
     oldest.truncate(count);
@@ -342,6 +361,9 @@ pub fn of_group(core: &Core, group: &str, name: Option<&str>, count: usize) -> R
         (info["totalLagCount"], info["earliestUnconsumedTimestamp"]) =
             (progress.lag.into(), progress.oldest_ms.unwrap_or(-1).into());
         (info["lagCountTopK"], info["lagTimestampTopK"]) = (json!(largest), json!(oldest));
+        if progress.postponed > 0 {
+            info["earliestDueTimestamp"] = progress.oldest_due_ms.unwrap_or(-1).into();
+        }
         return Ok(info);
     };
     info["liteTopic"] = name.into();
@@ -361,7 +383,26 @@ pub fn of_group(core: &Core, group: &str, name: Option<&str>, count: usize) -> R
             info["liteTopicOffsetWrapper"] = json!({ "brokerOffset": span.next, "consumerOffset": offset, "lastTimestamp": time(offset - 1)?.unwrap_or(0) });
         }
     }
+    let batch =
+        core.writer.lite.view(|state| state.parents.get(&*parent)?.groups.get(group)?.batches.get(name).map(of_batch));
+    if let Some(batch) = batch {
+        info["batch"] = batch;
+    }
     Ok(info)
+}
+
+/// Not Apache's: the unacknowledged messages that a name has delivered last, and the end of its wait.
+fn of_batch(batch: &Batch) -> Value {
+    let (info, first) = (&batch.info, batch.info.pending().next());
+    let message = |offset| {
+        let is_leased = batch.leased().any(|other| other == offset);
+        // The first message was running when the lease of its batch expired.
+        let has_started = is_leased || (first == Some(offset) && !info.is_handed_back(offset));
+        let attempts = info.redeliveries(offset).saturating_add(has_started.into());
+        let failure = batch.failure.as_ref().filter(|failure| failure.offset == offset).map(KeptFailure::text);
+        json!({ "offset": offset, "isLeased": is_leased, "attempts": attempts, "failure": failure })
+    };
+    json!({ "messages": info.pending().map(message).collect::<Vec<_>>(), "waitsUntil": batch.waits_until_ms() })
 }
 
 /// Which names of a parent to list.

@@ -88,8 +88,11 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
             let how = HandBack { wait_ms: invisible_time, used_attempts, failure };
             lite::ack::hand_back(core, place, &handle, how).map(|changed| (changed, Ticket::default()))
         }
-        Some(place) => lite::ack::change_invisible_time(core, place, &handle, invisible_time, attempts)
-            .map(|changed| (changed, Ticket::default())),
+        Some(place) => {
+            let renewed_by = (fields.renews == Some(true)).then_some(&*channel);
+            lite::ack::change_invisible_time(core, place, &handle, invisible_time, attempts, renewed_by)
+                .map(|changed| (changed, Ticket::default()))
+        }
         _ if fields.failure.is_some() || fields.failed == Some(true) => {
             ack::retry_after(core, group, topic, &handle, invisible_time, fields.failure.as_deref())
         }

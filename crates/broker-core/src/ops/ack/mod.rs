@@ -170,7 +170,8 @@ fn change<'a>(
     if is_lite(core, group, handle) {
         let place = GroupTopic { group, parent: topic, name: &lite::ack::name_of(core, group, topic, handle)? };
         let attempts = Attempts::of(redelivery.is_suspended);
-        let changed = lite::ack::change_invisible_time(core, place, handle, invisible_time, attempts)?;
+        let renewed_by = redelivery.renewed_by.map(Arc::as_ref);
+        let changed = lite::ack::change_invisible_time(core, place, handle, invisible_time, attempts, renewed_by)?;
         return Ok((changed, Ticket::default()));
     }
     check_invisible_time(invisible_time)?;

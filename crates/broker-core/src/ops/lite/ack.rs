@@ -5,8 +5,9 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::LitePlace;
 use smol_str::SmolStr;
 
+use crate::clients::channel::ClientChannel;
 use crate::context::Core;
-use crate::lite::batches::Batch;
+use crate::lite::batches::{Batch, Renewal};
 use crate::lite::group::Group;
 use crate::lite::state::{Parent, State};
 use crate::meta::lite::LiteGroup;
@@ -150,13 +151,14 @@ impl Attempts {
 }
 
 /// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. Its lite topic is closed
-/// until then.
+/// until then. `renewed_by` is the connection of a member that will change the time again before it ends.
 pub fn change_invisible_time<'a>(
     core: &Core,
     GroupTopic { group, parent, name }: GroupTopic<'_>,
     handle: &ReceiptHandle<'a>,
     invisible_time: i64,
     attempts: Attempts,
+    renewed_by: Option<&dyn ClientChannel>,
 ) -> Result<ReceiptHandle<'a>, Refusal> {
     check_invisible_time(invisible_time)?;
     let (name, offset, now_ms) = (SmolStr::from(name), handle.queue_offset, core.clock.now_ms());
@@ -168,6 +170,11 @@ pub fn change_invisible_time<'a>(
             }
             let suspend = !matches!(attempts, Attempts::OneMore);
             batch.info.change_invisible_time(offset, invisible_time, suspend, now_ms);
+            // A message that is released leaves the lease of the others as it is.
+            if !suspend {
+                batch.renewal =
+                    renewed_by.map(|channel| Renewal::new(channel, invisible_time, core.connection_clock()));
+            }
         });
     })?;
     core.waiters.wake_called(&mut Vec::new());

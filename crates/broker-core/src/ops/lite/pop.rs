@@ -15,7 +15,7 @@ use crate::event::BrokerEvent;
 use crate::group::gaps::Gap;
 use crate::group::limits::Allowance;
 use crate::group::{ReadAccess, attempts};
-use crate::lite::batches::Batch;
+use crate::lite::batches::{Batch, Renewal};
 use crate::lite::failures::KeptFailure;
 use crate::lite::group::{Group, Wildcard};
 use crate::lite::reading::{Limits, Read, Stop};
@@ -137,7 +137,9 @@ impl LitePop {
                 core.groups.gaps.keep(group, Gap::in_lite_topic(parent, &name, offset..offset + count));
                 missing += count;
             }
-            lite.serve(|state| self.take(state, (&name, span, offset), read.as_ref().ok(), &mut popped, records))?;
+            lite.serve(|state| {
+                self.take(core, state, (&name, span, offset), read.as_ref().ok(), &mut popped, records)
+            })?;
             names.extend((found > 0).then_some(name));
             outcome = read.map(|read| if read.stop == Stop::Old && found == 0 { Stop::Old } else { Stop::Done });
             if is_full || self.max_names.is_some_and(|max| names.len() >= max.max(1)) {
@@ -234,6 +236,7 @@ impl LitePop {
     /// Closes a name for the messages that were read, or else notes when to look at it again.
     fn take(
         &self,
+        core: &Core,
         state: &mut State,
         (name, span, offset): (&SmolStr, Span, i64),
         read: Option<&Read>,
@@ -260,7 +263,7 @@ impl LitePop {
         let (previous, failure) =
             group.batches.remove(name).map(|batch| (batch.info, batch.failure)).unwrap_or_default();
         let offsets: Vec<_> = read.messages.iter().map(|message| message.offset).collect();
-        let PopRequest { attempt_id, invisible_time, .. } = &self.request;
+        let PopRequest { attempt_id, invisible_time, channel, is_renewed, .. } = &self.request;
         let info = OrderInfo::new(&offsets, attempt_id.as_deref(), popped.pop_time, *invisible_time, popped.pop_time);
         let info = info.taken_at(self.pace).after(&previous);
         let taken_before = popped.messages.len();
@@ -280,6 +283,7 @@ impl LitePop {
         }
         let mut batch = Batch::new(info, first.position);
         batch.failure = failure;
+        batch.renewal = is_renewed.then(|| Renewal::new(&**channel, *invisible_time, core.connection_clock()));
         group.batches.insert(name, batch, popped.pop_time);
     }
 
