@@ -55,27 +55,23 @@ describe('a virtual clock', () => {
           if (extFields['renews'] === true && extFields['extraInfo'] !== undefined) renewed++
         }
       }
-      const options = { ...t.options, invisibleTimeMs: renewals > 0 ? 2_000 : 30_000 }
-      await using _ = await startConsumer({ ...options, rpcHook }, async (_message, context) => {
+      const options = { ...t.options, rpcHook, invisibleTimeMs: renewals > 0 ? 2_000 : 30_000 }
+      await using _ = await startConsumer(options, async (_message, context) => {
         calls.push(context.liteTopic)
         if (context.liteTopic === 'suspended') return context.suspend(HOUR)
         await until('the test ends', () => isFinished)
       })
       try {
-        await t.job('running')
+        const running = await t.job('running')
         const suspended = await t.job('suspended')
         await until('both have started', () => calls.length === 2)
         await until('the broker has the wait', async () => (await t.reaches(suspended, 'waiting')).detail)
         await until('the lease is renewed', () => renewed >= renewals)
-        await using other = await startConsumer({ ...options, instanceName: 'other' }, (_message, context) => {
-          calls.push(context.liteTopic)
-          context.suspend(HOUR)
-        })
         t.clock.advance(HOUR + 1_000)
         // A lease that had expired would be due before the wait, so its lite topic would be delivered first.
         await until('the wait has ended', () => calls.lastIndexOf('suspended') > 1)
-        await other.shutdown()
-        assert.deepEqual(calls.slice(2), ['suspended'])
+        const [status] = await t.admin.messages.status(t.at.topic, { id: running })
+        assert.deepEqual([status?.state, status?.attempts], ['running', 1])
       } finally {
         isFinished = true
       }
