@@ -179,6 +179,7 @@ export class Link {
       maxNames: wantedNames,
       maxPerName: turnSize,
       runsAhead: true,
+      renews: true,
       reportsGaps: true,
       bname: brokerName
     }
