@@ -124,7 +124,7 @@ jobs:
       # long/upgrade and long/operator-year skip without PREVIOUS_RELEASE.
       - name: Build the previous release
         env:
-          RELEASE_BEFORE_TAGS: 123148a6c7d35aca1cab053cd11a7d8a54215499
+          RELEASE_BEFORE_TAGS: 3ca8f7bf5609d9c3c0ecb9094e4d2e7de21ec1e9
         run: |
           # The newest tag before this commit, so that a release is not upgraded to itself.
           release=$(git describe --tags --match 'v*' --abbrev=0 HEAD^ 2>/dev/null || echo "$RELEASE_BEFORE_TAGS")
