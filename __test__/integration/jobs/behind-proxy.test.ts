@@ -155,12 +155,12 @@ describe('a worker behind a proxy', () => {
   })
 
   it('reports the replays that it cannot receive', async () => {
-    await admin.topics.create('replayed')
+    // Our broker would move the replay to a member of its own gRPC port.
+    await using scene = await scripted('replayed')
     await admin.topics.create('%RETRY%replayed', { readQueueNums: 1, writeQueueNums: 1 })
     await producer.send({ topic: '%RETRY%replayed', body: 'replay' })
-    await using proxy = await FakeProxy.start(server)
     const reports: string[] = []
-    await using _ = await startWorker(proxy, { topic: 'replayed', onError: error => reports.push(error.message) })
+    await using _ = await startWorker(scene.proxy, { topic: 'replayed', onError: error => reports.push(error.message) })
     assert.match(await until('it reports', () => reports[0]), /^1 replayed or retried messages wait in %RETRY%replayed/)
   })
 
