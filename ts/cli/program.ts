@@ -41,12 +41,40 @@ import { storeCommand } from './store.js'
 import type { Terminal } from './terminal.js'
 import { VERSION } from './version.js'
 
+/** The headings of `--help` with their commands, in the order in which it lists them. */
+const COMMANDS_BY_TASK: Record<string, ((terminal: Terminal) => Command)[]> = {
+  'Get started:': [brokerCommand, sendCommand, consumeCommand, demoCommand],
+  'Find a problem:': [doctorCommand, consoleCommand, lagCommand, clusterCommand, storeCommand],
+  'Manage topics and groups:': [
+    topicsCommand,
+    groupsCommand,
+    offsetsCommand,
+    liteCommand,
+    applyCommand,
+    describeCommand
+  ],
+  'Manage messages:': [messagesCommand, deadLettersCommand, schedulesCommand],
+  'Control access:': [usersCommand, aclCommand, quotasCommand],
+  'Run servers and clusters:': [
+    namesrvCommand,
+    gatewayCommand,
+    configCommand,
+    readyCommand,
+    drainCommand,
+    replicasCommand,
+    peersCommand
+  ],
+  'Back up and recover:': [backupCommand, backupKeyCommand, snapshotsCommand, restoreCommand, siteCommand],
+  'Migrate and upgrade:': [checkMigrationCommand, chooseCommand]
+}
+
 /** The commands for one run: Commander keeps the parsed values in them. */
 export function createProgram(terminal: Terminal): Command {
   const program = new Command('rocketmq-native')
     .description('Apache RocketMQ for Node.js: client and server, native, with no JVM.')
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
+    .configureHelp({ subcommandTerm: command => command.name() }) // Without arguments, each summary fits on one line.
     .addHelpText(
       'after',
       `
@@ -54,51 +82,15 @@ Examples:
   rocketmq-native broker                       start a name server and a broker
   rocketmq-native send -t TopicTest hello      send one message
   rocketmq-native consume -t TopicTest -g me   print messages as they arrive
-  rocketmq-native demo                         send and verify a million messages`
+  rocketmq-native doctor                       find out why messages are stuck
+  rocketmq-native demo                         verify a million messages`
     )
-  const servers = [
-    brokerCommand(terminal),
-    namesrvCommand(terminal),
-    gatewayCommand(terminal),
-    sendCommand(terminal),
-    consumeCommand(terminal),
-    demoCommand(terminal),
-    storeCommand(terminal)
-  ]
-  const administration = [
-    clusterCommand(terminal),
-    replicasCommand(terminal),
-    peersCommand(terminal),
-    readyCommand(terminal),
-    drainCommand(terminal),
-    backupCommand(terminal),
-    backupKeyCommand(terminal),
-    snapshotsCommand(terminal),
-    restoreCommand(terminal),
-    siteCommand(terminal),
-    applyCommand(terminal),
-    describeCommand(terminal),
-    topicsCommand(terminal),
-    groupsCommand(terminal),
-    lagCommand(terminal),
-    liteCommand(terminal),
-    offsetsCommand(terminal),
-    messagesCommand(terminal),
-    deadLettersCommand(terminal),
-    schedulesCommand(terminal),
-    configCommand(terminal),
-    usersCommand(terminal),
-    aclCommand(terminal),
-    quotasCommand(terminal),
-    chooseCommand(terminal),
-    doctorCommand(terminal),
-    checkMigrationCommand(terminal),
-    consoleCommand(terminal)
-  ]
-  for (const command of servers) program.addCommand(command)
-  for (const command of administration) program.addCommand(command.helpGroup('Administration:'))
+  for (const [heading, commands] of Object.entries(COMMANDS_BY_TASK)) {
+    for (const create of commands) program.addCommand(create(terminal).helpGroup(heading))
+  }
   for (const command of program.commands) command.helpOption('-h, --help', 'print this help')
   addNamespaceFlag(program)
+  program.commandsGroup('Help:')
   addHelpCommand(program)
   return program
 }

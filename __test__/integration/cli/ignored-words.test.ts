@@ -93,7 +93,7 @@ describe('every command', () => {
   it('that takes any number of words is known to use them all', () => {
     const open = commands.filter(each => each.name() !== 'help' && each.registeredArguments.at(-1)?.variadic)
     const names = open.map(command => namesOf(command).join(' '))
-    assert.deepEqual(names, ['peers add', 'peers remove', 'config', 'acl grant', 'acl revoke'])
+    assert.deepEqual(names.sort(), ['acl grant', 'acl revoke', 'config', 'peers add', 'peers remove'])
   })
 
   it('with subcommands has no flags that those could ignore', () => {
