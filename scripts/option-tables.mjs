@@ -62,15 +62,42 @@ function settings(which) {
 
 const PUSH_CONSUMER = 'consumer/config/options.ts#OWN_OPTIONS'
 
+/** The options that most programs need, with which a long table begins. A short table keeps the order of its code. */
+const COMMON_OPTIONS = {
+  'client/client-config.ts#CLIENT_OPTIONS': ['namesrvAddr', 'credentials', 'tls', 'onError', 'logger'],
+  'producer/options.ts#OWN_OPTIONS': ['producerGroup', 'sendMsgTimeout', 'serializer'],
+  [PUSH_CONSUMER]: ['consumerGroup', 'consumeFromWhere', 'consumeThreadMax', 'retry', 'consumeMode', 'deserializer'],
+  'consumer/lite-pull/options.ts#OWN_OPTIONS': ['consumerGroup', 'consumeFromWhere', 'autoCommit', 'pullBatchSize'],
+  'consumer/pop/options.ts#OWN_OPTIONS': ['consumerGroup', 'invisibleTimeMs', 'retry'],
+  'consumer/lite-topic/options.ts#OWN_OPTIONS': ['consumerGroup', 'topic', 'consumeThreadMax', 'retry']
+}
+
 /** The other consumers' tables only name the options that they share with a `PushConsumer`. */
-function withoutRepeats(name) {
-  const { head, rows } = options(name)
-  if (!name.startsWith('consumer/') || name === PUSH_CONSUMER) return { head, rows }
+function withoutRepeats(name, rows) {
+  if (!name.startsWith('consumer/') || name === PUSH_CONSUMER) return rows
   const described = new Set(options(PUSH_CONSUMER).rows.map(String))
   const shared = rows.filter(row => described.has(String(row)))
   const named =
     shared.length === 0 ? [] : [[shared.map(([option]) => option).join(', '), '', 'As for a `PushConsumer`.']]
-  return { head, rows: [...named, ...rows.filter(row => !shared.includes(row))] }
+  return [...named, ...rows.filter(row => !shared.includes(row))]
 }
 
-checkTables('options', name => (name.includes('#') ? withoutRepeats(name) : settings(name)))
+const subheading = text => [`**${text}**`, '', '']
+
+/** A table of options, with the common ones first. */
+function optionTable(name) {
+  const { head, rows } = options(name)
+  if (!(name in COMMON_OPTIONS)) return { head, rows: withoutRepeats(name, rows) }
+  const common = COMMON_OPTIONS[name].map(wanted => {
+    const row = rows.find(([option]) => option === `\`${wanted}\``)
+    if (row === undefined) throw new Error(`${name} has no option ${wanted}`)
+    return row
+  })
+  const others = rows.filter(row => !common.includes(row))
+  return {
+    head,
+    rows: [subheading('Common options'), ...common, subheading('Other options'), ...withoutRepeats(name, others)]
+  }
+}
+
+checkTables('options', name => (name.includes('#') ? optionTable(name) : settings(name)))

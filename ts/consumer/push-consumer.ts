@@ -125,6 +125,9 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members
    * of a group must have the same subscriptions.
    *
+   * This form follows Java's client, and passes the messages to the listener of {@link registerMessageListener}. The
+   * preferred form is `subscribe(topic, tags, handler)`, with a topic from `defineTopic()` for typed messages.
+   *
    * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}.
    *   `TagA,TagB` is a single tag, and causes a warning. If a broker rejects a selector, `start()` fails; a running
    *   consumer reports it to `onError`
@@ -333,7 +336,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   /**
    * Sets the listener, which gets batches of up to `consumeMessageBatchMaxSize` messages. Pass `{ orderly: ... }` to
    * preserve order. It serves every topic that has no handler of its own. A second call replaces the listener and
-   * reports a `ConfigError`.
+   * reports a `ConfigError`. Unless you need batches, prefer `subscribe(topic, tags, handler)`.
    *
    * A message whose body cannot be decompressed is reported and dead-lettered (with `BROADCASTING`, dropped) without a
    * call.

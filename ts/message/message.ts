@@ -68,22 +68,22 @@ export interface MessageInit<Body = MessageBody> {
   waitStoreMsgOK?: boolean | undefined
   /**
    * A delay level from 1; the broker's `messageDelayLevel` defines the durations. A message can have only one kind of
-   * delay.
+   * delay. Prefer {@link delayMs}, unless the broker is older than RocketMQ 5 and so has only levels.
    * @default 0
    */
   delayTimeLevel?: number | undefined
-  /** The delivery delay, in seconds. @default 0 */
+  /** The delivery delay, in seconds. Prefer {@link delayMs}, except behind Apache's proxy 5.2.0. @default 0 */
   delayTimeSec?: number | undefined
+  /** Java's name for {@link delayMs}, which is the preferred form. @default 0 */
+  delayTimeMs?: number | undefined
   /**
    * The delivery delay, in milliseconds. Its precision is the broker's `timerPrecisionMs` (1 s by default).
    * @default 0
    */
-  delayTimeMs?: number | undefined
-  /** The same as `delayTimeMs`. @default 0 */
   delayMs?: number | undefined
-  /** The delivery time, in milliseconds since the epoch, by the broker's clock. @default 0 */
+  /** Java's name for {@link deliverAt}, which is the preferred form. It takes only a number. @default 0 */
   deliverTimeMs?: number | undefined
-  /** The same as `deliverTimeMs`, also as a Date. @default 0 */
+  /** The delivery time by the broker's clock, as a Date or in milliseconds since the epoch. @default 0 */
   deliverAt?: Date | number | undefined
 }
 

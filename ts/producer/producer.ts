@@ -165,6 +165,10 @@ export class Producer<Body = MessageBody> {
    * Sends a message, or an array of messages as one batch. The queue is the one you pass, the one a selector returns,
    * the one for the message's `liteTopic`, `orderingKey` or `priority`, or else the next in round-robin order.
    *
+   * The preferred form is `await producer.send(message)`, with an `orderingKey` if order matters, and with
+   * `{ timeoutMs, signal }` as a second argument if needed. The forms with a callback, a selector or a number as the
+   * timeout follow Java's client.
+   *
    * It returns a promise, or nothing if the last argument is a callback. After a temporary failure, the send is
    * repeated until its timeout if that can neither duplicate it nor break its key's order, and otherwise twice by
    * default. The error of a failed send has `mayBeStored`.

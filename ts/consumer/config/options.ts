@@ -130,7 +130,7 @@ const OWN_OPTIONS = {
   consumeMessageBatchMaxSize: int(1, 1, 1_024),
   /**
    * The time limit of a listener call, in minutes. After it, `onError` gets a `ConsumeTimeoutError`. Unless the call is
-   * orderly, its messages are retried and another call can start.
+   * orderly, its messages are retried and another call can start. This is Java's option; prefer `consumeTimeoutMs`.
    * @default 15
    */
   consumeTimeout: custom<number, number>(15, (key, given) => {
@@ -139,7 +139,11 @@ const OWN_OPTIONS = {
       `option ${key} must be a number of minutes above 0, at most ${MAX_CONSUME_TIMEOUT}, not ${String(given)}`
     )
   }),
-  /** The same limit in milliseconds; set only one of the two. @default `consumeTimeout` */
+  /**
+   * The time limit of a listener call, in milliseconds. It is the preferred form of `consumeTimeout`; set only one of
+   * the two.
+   * @default `consumeTimeout`
+   */
   consumeTimeoutMs: custom<number | undefined, number>(undefined, int(1, 1, MAX_CONSUME_TIMEOUT * 60_000).parse),
   /**
    * The delay before an orderly listener's failed messages are retried, in milliseconds, from 10 to 30000.
@@ -170,7 +174,7 @@ const OWN_OPTIONS = {
   postSubscriptionWhenPull: bool(false),
   /**
    * How many times a failed message is retried before it becomes a dead letter. −1 uses the group's `retryMaxTimes` on
-   * the broker (16 unless changed), and means no limit for an orderly listener.
+   * the broker (16 unless changed), and means no limit for an orderly listener. This is Java's option; prefer `retry`.
    * @default -1
    */
   maxReconsumeTimes: int(-1, -1, 1_000_000),
@@ -181,8 +185,9 @@ const OWN_OPTIONS = {
    */
   retry: custom<RetryOptions, RetryOptions>({}, parseRetry),
   /**
-   * Whether the name and message of a listener's error are stored with retries and dead letters, as `message.failure`.
-   * To redact them, pass a function that takes the error and the message and returns `{ name, message }` or undefined.
+   * Whether the name, message and stack trace of a listener's error are stored with retries and dead letters, as
+   * `message.failure`. To redact them, pass a function that takes the error and the message, and returns
+   * `{ name, message }` with an optional `stack`, or undefined to store nothing.
    * @default true
    */
   recordFailure: custom<boolean | FailureRedactor>(true, parseRecordFailure),
@@ -213,7 +218,7 @@ export type PushConsumerOptions<Value = unknown> = OptionsWith<DeserializerOf<Va
 /** The options of a `PushConsumer` whose `deserializer` has this type. */
 export type OptionsWith<Given> = Omit<OptionsInput<typeof PUSH_CONSUMER_OPTIONS>, 'deserializer'> &
   DeserializerOption<unknown, Given> & { consumerGroup: string }
-/** An alias of {@link PushConsumerOptions}. */
+/** An alias of {@link PushConsumerOptions}, which is the preferred name. */
 export type PushConsumerInit<Value = unknown> = PushConsumerOptions<Value>
 
 /** The checked values of {@link PUSH_CONSUMER_OPTIONS}. */

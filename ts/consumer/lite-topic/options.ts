@@ -21,9 +21,16 @@ const OWN_OPTIONS = {
   onLost: optionalFunction<(liteTopic: string) => unknown>(),
   /** The maximum number of concurrent listener calls, each for a different lite topic. @default 20 */
   consumeThreadMax: PUSH_CONSUMER_OPTIONS.consumeThreadMax,
-  /** After this many minutes a listener call is reported as a `ConsumeTimeoutError`. Its lite topic waits until the call ends. @default 15 */
+  /**
+   * After this many minutes a listener call is reported as a `ConsumeTimeoutError`. Its lite topic waits until the call
+   * ends. Prefer `consumeTimeoutMs`.
+   * @default 15
+   */
   consumeTimeout: PUSH_CONSUMER_OPTIONS.consumeTimeout,
-  /** The same limit in milliseconds; set only one of the two. @default `consumeTimeout` */
+  /**
+   * The same limit in milliseconds. It is the preferred form of `consumeTimeout`; set only one of the two.
+   * @default `consumeTimeout`
+   */
   consumeTimeoutMs: PUSH_CONSUMER_OPTIONS.consumeTimeoutMs,
   /**
    * After how many milliseconds a crashed member's messages are redelivered; at least 1000. A running member renews this time.
@@ -32,7 +39,10 @@ const OWN_OPTIONS = {
   invisibleTimeMs: PUSH_CONSUMER_OPTIONS.invisibleTimeMs,
   /** The total number of `attempts`, and the `backoff` in milliseconds. @default `maxReconsumeTimes`; 10 s, 30 s, 1 min and so on */
   retry: PUSH_CONSUMER_OPTIONS.retry,
-  /** The retries before a message becomes a dead letter. −1 uses the group's `retryMaxTimes`. @default -1 */
+  /**
+   * The retries before a message becomes a dead letter. −1 uses the group's `retryMaxTimes`. Prefer `retry`.
+   * @default -1
+   */
   maxReconsumeTimes: PUSH_CONSUMER_OPTIONS.maxReconsumeTimes,
   /** Whether the listener's error is stored as `message.failure`. A function can redact it. @default true */
   recordFailure: PUSH_CONSUMER_OPTIONS.recordFailure,

@@ -32,7 +32,7 @@ const OWN_OPTIONS = {
   whenUnreadable: PUSH_CONSUMER_OPTIONS.whenUnreadable,
   /**
    * How many times a message is redelivered before it becomes a dead letter. −1 uses the group's `retryMaxTimes` on the
-   * broker (16 unless changed). @default -1
+   * broker (16 unless changed). This is Java's option; prefer `retry`. @default -1
    */
   maxReconsumeTimes: PUSH_CONSUMER_OPTIONS.maxReconsumeTimes,
   /**

@@ -9,9 +9,9 @@ export const LocalTransactionState = {
   COMMIT_MESSAGE: 'COMMIT_MESSAGE',
   /** The broker drops the message. */
   ROLLBACK_MESSAGE: 'ROLLBACK_MESSAGE',
-  /** The outcome is not known yet, and the broker checks later. This is Apache's spelling. */
+  /** The outcome is not known yet, and the broker checks later. This is Apache's spelling; prefer `UNKNOWN`. */
   UNKNOW: 'UNKNOW',
-  /** The same as `UNKNOW`, spelt in full. */
+  /** The outcome is not known yet, and the broker checks later. This is the preferred spelling of `UNKNOW`. */
   UNKNOWN: 'UNKNOW'
 } as const
 /** One of {@link LocalTransactionState}. */
