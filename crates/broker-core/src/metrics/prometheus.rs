@@ -242,11 +242,11 @@ fn write_health(page: &mut Page, health: &Health) {
 }
 
 fn write_damage(page: &mut Page, counts: rocketmq_store::DamageCounts, repairs: u64) {
-    let help = "Damaged places in the store that wait for a good copy, or for which none was found";
+    let help = "Damaged ranges in the store that wait for a good copy, or for which none was found";
     let mut metric = page.metric("rocketmq_damaged_places", Kind::Gauge, help);
     metric.add(&[("state", "waiting")], counts.waiting as f64);
     metric.add(&[("state", "lost")], counts.lost as f64);
-    let help = "Damaged places in the store that were repaired";
+    let help = "Damaged ranges in the store that were repaired";
     page.metric("rocketmq_repairs_total", Kind::Counter, help).add(&[], repairs as f64);
 }
 

@@ -225,7 +225,7 @@ impl Call {
         names::validate_topic(name).map_err(|remark| Status::new(Code::IllegalTopic, remark))?;
         ensure!(!names::is_system_topic(name), IllegalTopic, "{name} is a system topic, which clients cannot use");
         let resource = Resource::topic(name);
-        // Retry and dead letter topics belong to their group, whose members have Sub.
+        // A retry topic belongs to its group, whose members have Sub.
         self.authorize(resource, if resource.is_group() { Actions::SUB } else { actions })?;
         Ok(name)
     }
