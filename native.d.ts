@@ -234,6 +234,9 @@ export declare function encodeRecordBytes(record: NativeRecord): Buffer
 /** Reads a topic from the state of a broker's backup; `null` if the broker had none of this name. */
 export declare function findBackedUpTopic(state: Uint8Array, topic: string): NativeBackedUpTopic | null
 
+/** What the security settings `given` lack of those that are `required`; `null` if they are at least as strict. */
+export declare function findMissingChecks(required: Record<string, string>, given: Record<string, string>): NativeMissingChecks | null
+
 /** The position from which the site with these take-overs lacks the log of a former replica; `null` if that has left its cluster. */
 export declare function findUnreplicated(directory: string, takeOvers: Array<Buffer>): Promise<number | null>
 
@@ -427,6 +430,16 @@ export interface NativeMembership {
   index: number
   /** `host:port` of the name servers of the first set, unless it belongs to that. */
   join: Array<string>
+}
+
+/** The checks that a start has to turn on. */
+export interface NativeMissingChecks {
+  /** Such as `users and TLS`. */
+  description: string
+  /** The options of `startServer` that turn them on. */
+  options: string
+  /** The flags of the command line that turn them on. */
+  flags: string
 }
 
 /** The name server of a node. */
@@ -682,6 +695,9 @@ export declare function rejoinStore(store: NativeStorePaths, position?: number |
 
 /** Whether sends are acknowledged with these members of the in-sync set, which are those of the other nodes. */
 export declare function replicasSuffice(others: Array<NativeReplica>, minInSync: number): boolean
+
+/** The security settings that a cluster's checks stand for, such as `users,tls`. */
+export declare function settingsOfChecks(checks: string): Record<string, string>
 
 /** Passes what the servers of this process log at `level` or above to `on_line`, as JSON objects. Can be called once. */
 export declare function startLogging(level: string, onLine: (arg: string) => void): void

@@ -1,9 +1,10 @@
 /** What a store's files say about its replica group and its cluster. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { settingsOfChecks } from '../native.js'
 import { REPLICA_IDENTITY } from './files.js'
 import { readRecord } from './record.js'
-import { type SecuritySettings, settingsOfChecks } from './security.js'
+import type { SecuritySettings } from './security.js'
 
 /** `ClusterCopy` in `meta/cluster.rs`. */
 interface ClusterState {

@@ -31,15 +31,6 @@ export function asProtection(settings: SecuritySettings): Protection {
   }
 }
 
-/** The settings that a cluster's checks stand for, such as `users,tls` (`crates/auth/src/checks.rs`). */
-export function settingsOfChecks(checks: string): SecuritySettings {
-  const has = (name: string): boolean => checks.split(',').includes(name)
-  return {
-    ...asSettings({ users: has('users'), permissions: has('permissions'), tls: has('tls') }),
-    ...(has('clientCertificates') && { 'tls.server.need.client.auth': 'require' })
-  }
-}
-
 /** For what was read from a file. */
 export function isProtection(value: unknown): value is Protection {
   const { users, permissions = false, tls } = { ...(value as Partial<Protection>) }

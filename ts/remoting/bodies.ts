@@ -400,7 +400,7 @@ export type NodeFacts = {
    */
   ownChecks: string
   /**
-   * Why the node serves nobody, if it checks less than its cluster.
+   * Why the node serves nobody, if it has weaker security settings than its cluster.
    */
   keptOut?: string
   /**

@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { type DirectoryRecord, readRecord } from '../data-directory/record.js'
 import type { SecuritySettings } from '../data-directory/security.js'
 import { ConfigError } from '../errors.js'
-import { readSecurity, readSetting } from '../native.js'
+import { findMissingChecks, readSecurity, readSetting, settingsOfChecks } from '../native.js'
 import { brokerConf } from './broker-conf.js'
 import { serverError } from './server-error.js'
 
@@ -13,19 +13,9 @@ import { serverError } from './server-error.js'
  * A start has to ask for these itself, and is refused otherwise. The empty nodes that join it need the same flags, and
  * a backup of 0.6.0 has nothing else, so that they alone could leave its client certificates out unnoticed.
  */
-const SWITCHES = [
-  { key: 'authenticationEnabled', name: 'users', flag: '--auth', option: 'auth' },
-  { key: 'authorizationEnabled', name: 'permissions', flag: '--auth', option: 'auth' },
-  { key: 'tls.server.mode', name: 'TLS', flag: '--tls-mode enforcing', option: "tls.mode 'enforcing'" }
-] as const
+const EXPLICIT_CHECKS = 'users,permissions,tls'
 
 const CLIENT_AUTH = 'tls.server.need.client.auth'
-
-/** No start may turn these off. It may replace the other settings, such as the paths of files. */
-const DEMANDS = [
-  ...SWITCHES,
-  { key: CLIENT_AUTH, name: 'client certificates', flag: '--tls-ca', option: 'tls.ca' }
-] as const
 
 /** How a start gives a setting. */
 interface Argument {
@@ -48,8 +38,9 @@ const OR_OPEN = 'or open it on purpose with allowUnsecured (--allow-unsecured)'
 
 /** The flags that a start with these inherited settings needs, each after a space. */
 export function flagsFor(inherits: SecuritySettings = {}): string {
-  const flags = SWITCHES.filter(({ key }) => key in inherits).map(({ flag }) => ` ${flag}`)
-  return [...new Set(flags)].join('') + (lacksCa(inherits) ? ' --tls-ca <file>' : '')
+  // A start inherits the setting for client certificates, so it needs no flag for them unless it lacks their CAs.
+  const missing = findMissingChecks(inherits, settingsOfChecks('clientCertificates'))
+  return (missing === null ? '' : ` ${missing.flags}`) + (lacksCa(inherits) ? ' --tls-ca <file>' : '')
 }
 
 /** A standby that was kept out knows that its cluster requires client certificates, but not from which CAs. */
@@ -98,9 +89,11 @@ export function inheritSecurity(root: string, conf: string): Inheritance {
   const missing = missingFiles(root, unset)
   if (missing.length === 0) return { defaults, warnings: [] }
   const paths = missing.map(({ path }) => path).join(' and ')
+  const options = missing.map(({ key }) => FILES[key]!.option).join(', ')
+  const flags = missing.map(({ key }) => FILES[key]!.flag).join(' ')
   throw new ConfigError(
     `${originOf(root, record)} whose TLS needs ${paths}, which this machine lacks: copy what is missing, ` +
-      `or ${startWith(missing.map(({ key }) => FILES[key]!))}`
+      `or ${startWith({ options, flags })}`
   )
 }
 
@@ -109,24 +102,19 @@ export function findLack(
   before: SecuritySettings,
   given: SecuritySettings
 ): { names: string; remedy: string } | undefined {
-  const lacking = DEMANDS.filter(({ key }) => key in before && !(key in given))
-    // Permissions need users, and the same flag gives both, so only the first of them is named.
-    .filter(({ key }) => key !== 'authorizationEnabled' || 'authenticationEnabled' in given)
-  if (lacking.length === 0) return undefined
-  return { names: lacking.map(({ name }) => name).join(' and '), remedy: startWith(lacking) }
+  const missing = findMissingChecks(before, given)
+  return missing === null ? undefined : { names: missing.description, remedy: startWith(missing) }
 }
 
-function startWith(needed: readonly Argument[]): string {
-  // Commas, because the command line replaces an option after "and" with its flag, which would then be there twice.
-  const options = needed.map(({ option }) => option).join(', ')
-  return `start it with ${options} (${needed.map(({ flag }) => flag).join(' ')}), ${OR_OPEN}`
+function startWith({ options, flags }: { options: string; flags: string }): string {
+  return `start it with ${options} (${flags}), ${OR_OPEN}`
 }
 
 /** The inherited settings that apply by themselves to a start with the settings `conf`. */
 function leftUnset(inherits: SecuritySettings, conf: string): SecuritySettings {
   // Any setting of a broker.conf wins over a tls.properties, so a default would hide the operator's line in that file.
   if (readSetting(conf, 'tls.config.file')) return {}
-  const neverDefault = new Set<string>([NAME_SERVER_CREDENTIALS, ...SWITCHES.map(({ key }) => key)])
+  const neverDefault = new Set<string>([NAME_SERVER_CREDENTIALS, ...Object.keys(settingsOfChecks(EXPLICIT_CHECKS))])
   if (lacksCa(inherits)) neverDefault.add(CLIENT_AUTH)
   const isDefault = (key: string): boolean => !neverDefault.has(key) && readSetting(conf, key) === null
   return Object.fromEntries(Object.entries(inherits).filter(([key]) => isDefault(key)))

@@ -1,7 +1,7 @@
 /**
- * A replica must not lose its protection with a forgotten flag. The broker keeps one out that checks less than its
- * cluster, but only once it knows that cluster's checks, and only while it is started as a slave or under a controller.
- * Nor can it close the name server beside it.
+ * A replica must not lose its protection because of a forgotten flag. A broker with weaker security settings than its
+ * cluster refuses to serve, but only once it knows the cluster's settings, and only if it is started as a slave or under
+ * a controller. Nor can the broker close the name server beside it. So the start itself is refused here.
  */
 import { type Role, readRecord } from '../data-directory/record.js'
 import { hasFollowed, hasHadSlave, knownSecurity } from '../data-directory/replica.js'
@@ -16,7 +16,7 @@ export function roleOf(conf: string): Role {
   return isReplicated ? 'asyncMaster' : 'single'
 }
 
-/** @throws ConfigError if a replica with the settings `conf` would check less than it or its cluster has so far */
+/** @throws ConfigError if `conf` has weaker security settings than the replica or its cluster has had so far */
 export function checkLastStart(root: string, conf: string): void {
   if (allowsUnsecured(conf)) return
   const record = readRecord(root)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use napi::Result;
 use napi_derive::napi;
+use rocketmq_auth::Checks;
 use rocketmq_broker::BrokerConfigFile;
 use rocketmq_codec::properties::parse_properties;
 use rocketmq_env::{Fs, OsFs};
@@ -43,4 +44,35 @@ pub fn read_security(conf: String) -> Result<BTreeMap<String, String>> {
     let mut config = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config;
     config.security = config.security.resolve(&OsFs, &mut Vec::new()).map_err(|error| failure(&error))?;
     Ok(config.protective_settings())
+}
+
+/// The checks that a start has to turn on.
+#[napi(object)]
+pub struct NativeMissingChecks {
+    /// Such as `users and TLS`.
+    pub description: String,
+    /// The options of `startServer` that turn them on.
+    pub options: String,
+    /// The flags of the command line that turn them on.
+    pub flags: String,
+}
+
+/// What the security settings `given` lack of those that are `required`; `null` if they are at least as strict.
+#[napi(catch_unwind)]
+pub fn find_missing_checks(
+    required: BTreeMap<String, String>,
+    given: BTreeMap<String, String>,
+) -> Option<NativeMissingChecks> {
+    let missing = Checks::missing(&required, &given);
+    (missing != Checks::NONE).then(|| NativeMissingChecks {
+        description: missing.description(),
+        options: missing.options(),
+        flags: missing.flags(),
+    })
+}
+
+/// The security settings that a cluster's checks stand for, such as `users,tls`.
+#[napi(catch_unwind)]
+pub fn settings_of_checks(checks: String) -> BTreeMap<String, String> {
+    Checks::parse(&checks).settings()
 }

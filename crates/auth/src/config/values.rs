@@ -20,7 +20,7 @@ pub struct SecurityConfig {
     pub name_server_credentials: Option<Credentials>,
     /// `allowTunnels`, not Apache's: the name server connects clients to the other servers of its cluster.
     pub allows_tunnels: bool,
-    /// `allowUnsecured`, not Apache's: the node may check less than its cluster has so far.
+    /// `allowUnsecured`, not Apache's: the node may have weaker security settings than its cluster has had so far.
     pub allows_unsecured: bool,
     /// Not a key: the broker registers with a name server in its own process, which has the same TLS settings.
     pub has_own_name_server: bool,

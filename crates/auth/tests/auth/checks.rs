@@ -20,3 +20,27 @@ fn what_a_server_lacks_is_named_with_each_flag_once() {
     assert_eq!(lacking.flags(), "--auth --tls-mode enforcing");
     assert_eq!(lacking.without(checks_of("authenticationEnabled=true")).to_string(), "permissions,tls");
 }
+
+fn missing(required: &str, given: &str) -> String {
+    Checks::missing(&Checks::parse(required).settings(), &Checks::parse(given).settings()).to_string()
+}
+
+#[test]
+fn the_settings_of_a_check_turn_it_on() {
+    let all = Checks::parse("users,permissions,tls,clientCertificates");
+    let lines: Vec<_> = all.settings().iter().map(|(key, value)| format!("{key}={value}")).collect();
+    assert_eq!(checks_of(&lines.join("\n")), all);
+}
+
+#[test]
+fn a_start_may_drop_client_certificates_only_if_tls_was_optional() {
+    assert_eq!(missing("clientCertificates", ""), "");
+    assert_eq!(missing("tls,clientCertificates", "tls"), "clientCertificates");
+}
+
+#[test]
+fn a_start_is_told_only_what_it_has_to_add() {
+    assert_eq!(missing("tls,clientCertificates", "clientCertificates"), "tls");
+    assert_eq!(missing("users,permissions", ""), "users");
+    assert_eq!(missing("users,permissions", "users"), "permissions");
+}

@@ -83,7 +83,7 @@ pub struct NodeFacts {
     cluster_checks: String,
     /// What this node demands of them.
     own_checks: String,
-    /// Why the node serves nobody, if it checks less than its cluster.
+    /// Why the node serves nobody, if it has weaker security settings than its cluster.
     kept_out: Option<String>,
     /// The certificate that expires first.
     certificate_file: Option<String>,
