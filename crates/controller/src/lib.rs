@@ -105,8 +105,10 @@ pub type OnEvent = Arc<dyn Fn(Event) + Send + Sync>;
 pub struct Controller {
     node: Arc<Node>,
     processes: Mutex<Processes>,
-    /// The first store, and how many there are.
+    /// The store of the first broker that has called [`Controller::set_store`]. The controller publishes it once all
+    /// brokers of the node have called.
     first_store: Mutex<Option<Store>>,
+    /// The number of brokers on this node.
     brokers: usize,
     started: Instant,
     runtime: Handle,

@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{Proposal, State};
 
-/// The identity of a directory in Raft. Until the peers are changed, modulo their number it is the position among them. It is random,
-/// except in directories from before clusters had ids, where it is the position.
+/// The identity of a data directory in Raft. The id is random, but chosen so that `id % number_of_peers` is the node's
+/// index in the list of peers, which holds until the peers are changed. In a directory from before clusters had ids,
+/// the id is that index itself.
 pub(crate) type NodeId = u64;
 
 /// A place among the peers. Files and messages carry it, because it gives the addresses until the log has them.

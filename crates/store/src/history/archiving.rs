@@ -73,7 +73,8 @@ impl Archiving {
             self.copy = Some(LogFileCopy::new(log_file, wanted));
         }
         match self.copy_on(history) {
-            // It is no lack of room, and one damaged record must not cost all topics that have yet to be copied.
+            // A record that is being repaired must not be taken for a full disk. Otherwise the next step would give up
+            // the messages of all topics that have yet to be copied, because of one damaged record.
             Err(error @ StoreError::Repairing { .. }) => return Err(error),
             Err(error) if deletion.is_disk_full || error.is_storage_full() => self.has_no_room = true,
             outcome => outcome?,
