@@ -5,7 +5,7 @@ import { ALL_ENTRIES, type RemotingRequest, type RequestWaiter } from '../../rem
 import type { AutoList } from './auto-lists.js'
 import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
 import { mayBeListed } from './content.js'
-import type { Outlet } from './outlet.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import { outcomeOf } from './response.js'
 import type { Send } from './send.js'
 import type { Sender } from './sender.js'
@@ -47,51 +47,51 @@ export function needsOwnRequest(
 export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): AutoList | undefined {
   const { mq, address, isBulk, timeoutMs, requestMs, mayMove } = attempt
   const content = attempt.content.batch ? sender.listHeaders.fit(address, attempt.content) : attempt.content
-  const outlet = sender.outletOf(sender.table.brokerNameOf(mq))
+  const batcher = sender.batcherOf(sender.table.brokerNameOf(mq))
   const escapesHooks =
-    sender.instance.remoting.hasHooks && (send === undefined || !outlet.isListed(address, mq, content))
+    sender.instance.remoting.hasHooks && (send === undefined || !batcher.isListed(address, mq, content))
   if (escapesHooks || needsOwnRequest(sender, content, attempt.unusual)) {
-    sendAlone(sender, outlet, send, { ...attempt, content })
+    sendAlone(sender, batcher, send, { ...attempt, content })
     return undefined
   }
   if (send === undefined) {
-    outlet.writeOneway(address, mq, content)
+    batcher.writeOneway(address, mq, content)
     return undefined
   }
   const terms = { address, timeoutMs: timeoutMs ?? requestMs, requestMs, isBulk, hasAllTime: timeoutMs !== undefined }
-  const slot = outlet.write(terms, mq, mayMove, content)
+  const slot = batcher.write(terms, mq, mayMove, content)
   const { list } = slot
   slot.signal = attempt.signal
   slot.recipient = send
-  outlet.commit(slot)
+  batcher.commit(slot)
   return list
 }
 
 /** Whether {@link transmit} would write an attempt with a fixed queue and all its time into this list. */
 export function wouldJoin(
-  outlet: Outlet,
+  batcher: BrokerBatcher,
   list: AutoList,
   content: SendContent,
   address: string,
   timeoutMs: number,
   isBulk: boolean
 ): boolean {
-  return outlet.wouldAddTo(list, { address, timeoutMs, requestMs: timeoutMs, isBulk, hasAllTime: true }, content)
+  return batcher.wouldAddTo(list, { address, timeoutMs, requestMs: timeoutMs, isBulk, hasAllTime: true }, content)
 }
 
-function sendAlone(sender: Sender, outlet: Outlet, send: Send | undefined, attempt: Attempt): void {
-  const { instance, table, lines } = sender
+function sendAlone(sender: Sender, batcher: BrokerBatcher, send: Send | undefined, attempt: Attempt): void {
+  const { instance, table, sendQueues } = sender
   const { mq, address, content, isBulk, unusual, requestMs, mayMove } = attempt
-  outlet.submitListsFor(mq)
+  batcher.submitListsFor(mq)
   // The broker checks no number of a one-way send or a reply.
-  const sequence = send === undefined || mayMove || content.reply ? undefined : lines.of(mq).sequence
+  const sequence = send === undefined || mayMove || content.reply ? undefined : sendQueues.of(mq).sequence
   const series = sequence?.next(instance.features.of(address), isBulk) || undefined
   const more = { ...unusual, series, timeoutMs: send && requestMs }
-  const request = sendRequest(outlet.header, table.wireQueue(mq), content, more)
+  const request = sendRequest(batcher.header, table.wireQueue(mq), content, more)
   const window = instance.windows.of(address)
   const transfer = window.begin(content.bodyBytes + MESSAGE_OVERHEAD_BYTES)
   const onEnd = (outcome: TransferOutcome): void => window.end(transfer, outcome)
-  const own = { to: instance.sendAddress(address), outlet, request, onEnd }
+  const own = { to: instance.sendAddress(address), batcher, request, onEnd }
   try {
     if (send === undefined) submitOneway(sender, own)
     else submit(sender, own, send, attempt)
@@ -104,12 +104,12 @@ function sendAlone(sender: Sender, outlet: Outlet, send: Send | undefined, attem
 
 interface OwnRequest {
   readonly to: string
-  readonly outlet: Outlet
+  readonly batcher: BrokerBatcher
   readonly request: RemotingRequest
   readonly onEnd: (outcome: TransferOutcome) => void
 }
 
-function submit(sender: Sender, { to, outlet, request, onEnd }: OwnRequest, send: Send, attempt: Attempt): void {
+function submit(sender: Sender, { to, batcher, request, onEnd }: OwnRequest, send: Send, attempt: Attempt): void {
   const { remoting } = sender.instance
   const { signal, isBulk, requestMs } = attempt
   const listener = { handleAbort: () => remoting.withdraw(to, token, ALL_ENTRIES) }
@@ -129,11 +129,11 @@ function submit(sender: Sender, { to, outlet, request, onEnd }: OwnRequest, send
       send.onFailed(error)
     }
   }
-  const token = remoting.request(to, request, requestMs, waiter, outlet.template)
+  const token = remoting.request(to, request, requestMs, waiter, batcher.template)
   if (signal !== undefined) listenToAbort(signal, listener)
 }
 
-function submitOneway(sender: Sender, { to, outlet, request, onEnd }: OwnRequest): void {
+function submitOneway(sender: Sender, { to, batcher, request, onEnd }: OwnRequest): void {
   const { backPressure } = sender
   const bytes = request.body!.length
   const end = (outcome: TransferOutcome): void => {
@@ -144,11 +144,11 @@ function submitOneway(sender: Sender, { to, outlet, request, onEnd }: OwnRequest
     isEnded: true,
     onWritten: () => end('written'),
     onFailed(_entry, error) {
-      sender.droppedOneways.add(1, outlet.header.brokerName, error)
+      sender.droppedOneways.add(1, batcher.header.brokerName, error)
       end('lost')
     }
   }
   sender.onewayAddresses.add(to)
-  sender.instance.remoting.invokeOneway(to, request, waiter, outlet.template)
+  sender.instance.remoting.invokeOneway(to, request, waiter, batcher.template)
   backPressure.countUnwritten(1, bytes)
 }

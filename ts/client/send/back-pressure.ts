@@ -128,7 +128,7 @@ export class BackPressure {
   #admitSoon(): void {
     if (this.#waiting.size === 0 || this.#isAdmitting) return
     this.#isAdmitting = true
-    // Not at once, because the caller may be in the middle of a line or a batch.
+    // Not at once, because the caller may be in the middle of a send queue or a batch.
     void SOON.then(() => this.#admitWaiting())
   }
 

@@ -9,7 +9,7 @@ import { SOON, timers } from '../../timers.js'
 import type { AutoLists } from './auto-lists.js'
 import { contentOfEntry } from './content.js'
 import { ListRequests } from './list-requests.js'
-import type { Outlet } from './outlet.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import { noteChecked, outcomeOf, resultOf } from './response.js'
 import { type SendResult, SendStatus } from './result.js'
 import { Send } from './send.js'
@@ -51,7 +51,7 @@ export class Batch implements RequestWaiter, AbortListener {
   /** Whether the addon has to compress any of its bodies. */
   needsCompression = false
   readonly #sender: Sender
-  readonly #outlet: Outlet
+  readonly #batcher: BrokerBatcher
   readonly #slabs: Slabs
   readonly #timeoutMs: number
   /** Whether its attempts may have different times, because each send can time out by itself. */
@@ -79,7 +79,7 @@ export class Batch implements RequestWaiter, AbortListener {
 
   constructor(
     sender: Sender,
-    outlet: Outlet,
+    batcher: BrokerBatcher,
     terms: Terms,
     slabs: Slabs,
     firstBytes: number,
@@ -92,7 +92,7 @@ export class Batch implements RequestWaiter, AbortListener {
     this.isPatient = terms.isBulk
     this.window = sender.instance.windows.of(terms.address)
     this.#sender = sender
-    this.#outlet = outlet
+    this.#batcher = batcher
     this.#slabs = slabs
     this.#slab = slabs.hold(this, firstBytes)
     this.#start = this.#slab.used
@@ -210,7 +210,7 @@ export class Batch implements RequestWaiter, AbortListener {
   onSent(entry: number, sent: Sent): void {
     const { mq, idHead, idCount, msgIds, bodyBytes } = this.#slots[entry]!
     const id = uniqueId(idHead, idCount)
-    this.#outlet.quotas.note(mq.topic, sent.userWaitMs, sent.topicWaitMs)
+    this.#batcher.quotas.note(mq.topic, sent.userWaitMs, sent.topicWaitMs)
     this.onStored(entry, resultOf(sent, mq, msgIds ?? id, id), sent.bodyBytes || bodyBytes)
   }
 
@@ -220,7 +220,7 @@ export class Batch implements RequestWaiter, AbortListener {
     const slot = this.#slots[entry]!
     const { recipient, mq, serial, bodyBytes, charge, observer } = slot
     if (this.#outcome !== 'overloaded') this.#outcome = 'stored'
-    if (!this.#isShared) this.#outlet.listSupport.noteStored(result, slot.isKeyless)
+    if (!this.#isShared) this.#batcher.listSupport.noteStored(result, slot.isKeyless)
     const mayRetry = result.sendStatus !== SendStatus.SEND_OK && sender.settings.retryAnotherBrokerWhenNotStoreOK
     if (mayRetry) return this.takeOut(entry).onStored(result, wireBytes)
     if (isSend(recipient)) {
@@ -231,10 +231,10 @@ export class Batch implements RequestWaiter, AbortListener {
     if (slot.hasDeduplicationId) noteChecked(result)
     // Before any code of the application runs, which could abort it.
     this.#end(slot)
-    sender.faults?.updateFaultItem(this.#outlet.header.brokerName, this.#spentMs, false, true)
+    sender.faults?.updateFaultItem(this.#batcher.header.brokerName, this.#spentMs, false, true)
     trace?.stored(result, wireBytes)
     observer?.ended(undefined, result)
-    if (serial !== 0) sender.lines.of(mq).attemptEnded(serial, true)
+    if (serial !== 0) sender.sendQueues.of(mq).attemptEnded(serial, true)
     sender.ended(bodyBytes, charge)
     fulfil(recipient!, result)
   }
@@ -254,7 +254,7 @@ export class Batch implements RequestWaiter, AbortListener {
 
   onFailed(entry: number, error: RocketMQError): void {
     if (this.requestMs === 0) {
-      this.#sender.droppedOneways.add(this.count, this.#outlet.header.brokerName, error)
+      this.#sender.droppedOneways.add(this.count, this.#batcher.header.brokerName, error)
       return this.#endOneways()
     }
     for (const open of entry === ALL_ENTRIES ? this.#openEntries() : [entry]) this.takeOut(open).onFailed(error)
@@ -273,7 +273,7 @@ export class Batch implements RequestWaiter, AbortListener {
     const { instance } = this.#sender
     const to = instance.sendAddress(this.address)
     try {
-      return instance.remoting.send(to, this.#outlet.template, entries, leftMs, this.#isShared, waiter)
+      return instance.remoting.send(to, this.#batcher.template, entries, leftMs, this.#isShared, waiter)
     } catch (error) {
       // The connections were closed while the batch was open.
       void SOON.then(() => waiter.onFailed(ALL_ENTRIES, asRocketMQError(error)))
@@ -304,13 +304,13 @@ export class Batch implements RequestWaiter, AbortListener {
   #transmit(slab: Slab, leftMs: number): void {
     const { instance, onewayAddresses, settings } = this.#sender
     if (this.lists !== undefined && (this.lists.all.length < this.count || this.#sender.lists!.isAutoBatch)) {
-      this.#listRequests = new ListRequests(this.#sender, this.#outlet, this, this.lists)
+      this.#listRequests = new ListRequests(this.#sender, this.#batcher, this, this.lists)
       this.#token = this.#listRequests.submit(slab, leftMs)
       return
     }
     const to = instance.sendAddress(this.address)
     const entries = slab.bytes.subarray(this.#start, slab.used)
-    const { template } = this.#outlet
+    const { template } = this.#batcher
     if (this.requestMs === 0) {
       onewayAddresses.add(to)
       instance.remoting.sendOneway(to, template, entries, this)
@@ -318,7 +318,7 @@ export class Batch implements RequestWaiter, AbortListener {
       if (onewayAddresses.size > 1) instance.health.watch(to, settings.sendMsgTimeout)
       return
     }
-    this.#isShared = this.#outlet.sharesFrames(this.address)
+    this.#isShared = this.#batcher.sharesFrames(this.address)
     this.#token = this.submitEntries(entries, leftMs, this)
   }
 
@@ -389,7 +389,7 @@ export class Batch implements RequestWaiter, AbortListener {
     for (const signal of this.#signals ?? []) stopListening(signal, this)
     if (this.#movedEntries === undefined) spareSlots.add(this.#slots)
     this.#slots = []
-    this.#outlet.batchEnded(this)
+    this.#batcher.batchEnded(this)
   }
 
   #releaseSlab(): void {

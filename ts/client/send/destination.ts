@@ -94,8 +94,8 @@ export class Destination {
 
   /** Whether its master is away, or keeps refusing the sends to it. */
   #isStuck(mq: MessageQueue): boolean {
-    const { instance, table, lines } = this.#sender
-    return instance.isMasterAway(table.brokerNameOf(mq)) || lines.of(mq).isFailing
+    const { instance, table, sendQueues } = this.#sender
+    return instance.isMasterAway(table.brokerNameOf(mq)) || sendQueues.of(mq).isFailing
   }
 
   #isWorkingElsewhere(mq: MessageQueue): boolean {

@@ -7,7 +7,9 @@ export function sharesKey(one: string | undefined, other: string | undefined): b
   return one === other || one === ANY_KEY || other === ANY_KEY
 }
 
-/** The attempts of a line that are in flight, by the serials of their sends. Nearly always the oldest ends first. */
+/**
+ * The attempts of a send queue that are in flight, by the serials of their sends. Nearly always the oldest ends first.
+ */
 export class Flight {
   /** Where they went. */
   address: string | undefined = undefined

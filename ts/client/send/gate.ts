@@ -25,7 +25,10 @@ export class Gate {
     this.#waiting.delete(wake)
   }
 
-  /** There may be room now. Nobody is called at once, because the caller may be in the middle of a line or a batch. */
+  /**
+   * There may be room now. Nobody is called at once, because the caller may be in the middle of a send queue or a
+   * batch.
+   */
   check(): void {
     if (this.#waiting.size === 0 || this.#isScheduled) return
     this.#isScheduled = true

@@ -34,18 +34,18 @@ interface Turn<Send> {
  * threads, so a second request could overtake the first. The messages of one list keep their order, so a send may join
  * the list of its key until that leaves.
  *
- * Waiting sends return to their line one at a time: the first when the key's request has ended, and each further one
- * when the send before it has gone. So the work does not grow with the number that a full list leaves behind.
+ * Waiting sends return to their send queue one at a time: the first when the key's request has ended, and each further
+ * one when the send before it has gone. So the work does not grow with the number that a full list leaves behind.
  */
 export class KeyTurns<Send extends KeyedSend> {
   readonly #byKey = new Map<string, Turn<Send>>()
   /** By the serial of each attempt in flight. */
   readonly #taken = new Map<number, readonly Turn<Send>[]>()
-  readonly #line: Heap<Send>
+  readonly #sendQueue: Heap<Send>
 
-  /** @param line the sends that are next to go */
-  constructor(line: Heap<Send>) {
-    this.#line = line
+  /** @param sendQueue the sends that are next to go */
+  constructor(sendQueue: Heap<Send>) {
+    this.#sendQueue = sendQueue
   }
 
   get isEmpty(): boolean {
@@ -104,10 +104,10 @@ export class KeyTurns<Send extends KeyedSend> {
     for (const turn of this.#turnsOf(send)) if (turn.inFlight === 0) this.#passOn(turn)
   }
 
-  /** Returns all waiting sends to the line. */
+  /** Returns all waiting sends to the send queue. */
   returnAll(): void {
     const turns = [...this.#byKey.values()]
-    for (const send of new Set(turns.flatMap(({ waiting }) => waiting?.items ?? []))) this.#line.push(send)
+    for (const send of new Set(turns.flatMap(({ waiting }) => waiting?.items ?? []))) this.#sendQueue.push(send)
     for (const turn of turns) turn.waiting = undefined
     for (const turn of turns) this.#passOn(turn)
   }
@@ -127,7 +127,7 @@ export class KeyTurns<Send extends KeyedSend> {
     return turn
   }
 
-  /** Returns the next send of a key to the line, and forgets a key that nothing uses. */
+  /** Returns the next send of a key to the send queue, and forgets a key that nothing uses. */
   #passOn(turn: Turn<Send>): void {
     const next = firstOf(turn)
     if (next === undefined) {
@@ -138,7 +138,7 @@ export class KeyTurns<Send extends KeyedSend> {
     // A list with several keys waits in the turn of each, until the last of them is free.
     if (turns.length > 1 && turns.some(each => each.inFlight > 0 || firstOf(each) !== next)) return
     for (const each of turns) each.waiting!.shift()
-    this.#line.push(next)
+    this.#sendQueue.push(next)
   }
 }
 

@@ -11,7 +11,7 @@ import type { AutoList, AutoLists } from './auto-lists.js'
 import type { Batch } from './batch.js'
 import { isListRefusal } from './list-support.js'
 import type { Outcome } from './outcome.js'
-import type { Outlet } from './outlet.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import { partOf, readSendResult, resultOf } from './response.js'
 import { type SendResult, sendStatusOf } from './result.js'
 import type { Sender } from './sender.js'
@@ -23,16 +23,16 @@ const spares = new Spares<EntryBuffer>()
 /** Sends a batch as its automatic lists, and gives each of its entries its part of their outcomes. */
 export class ListRequests implements RequestWaiter {
   readonly #sender: Sender
-  readonly #outlet: Outlet
+  readonly #batcher: BrokerBatcher
   readonly #batch: Batch
   readonly #lists: readonly AutoList[]
   readonly #addedProperties: Buffer
   /** Those that were taken back from the connection, if they had not left, because one of their sends has ended. */
   #withdrawn: Set<AutoList> | undefined
 
-  constructor(sender: Sender, outlet: Outlet, batch: Batch, lists: AutoLists) {
+  constructor(sender: Sender, batcher: BrokerBatcher, batch: Batch, lists: AutoLists) {
     this.#sender = sender
-    this.#outlet = outlet
+    this.#batcher = batcher
     this.#batch = batch
     this.#lists = lists.all
     this.#addedProperties = lists.rules.addedProperties
@@ -82,7 +82,7 @@ export class ListRequests implements RequestWaiter {
   onSent(index: number, sent: Sent): void {
     const list = this.#lists[index]!
     if (this.#isSingle(list)) return this.#batch.onSent(list.entries[0]!, sent)
-    this.#outlet.quotas.note(list.mq.topic, sent.userWaitMs, sent.topicWaitMs)
+    this.#batcher.quotas.note(list.mq.topic, sent.userWaitMs, sent.topicWaitMs)
     this.#stored(list, resultOf(sent, list.mq, '', ''))
   }
 
@@ -93,14 +93,14 @@ export class ListRequests implements RequestWaiter {
     const { code, remark, extFields } = response
     const sendStatus = sendStatusOf(code)
     if (sendStatus !== undefined) {
-      this.#outlet.quotas.noteResponse(list.mq.topic, response)
+      this.#batcher.quotas.noteResponse(list.mq.topic, response)
       const result = readSendResult(extFields, sendStatus, list.mq, '')
       return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(list, result)
     }
     const error = new BrokerError(code, remark, batch.address, sendCodeOf({ ...list.first, batch: true }), extFields)
     // A broker refuses a whole list for one invalid message too. Ever smaller lists leave that one to fail alone.
     if (code === ResponseCode.MESSAGE_ILLEGAL || isListRefusal(error)) {
-      this.#outlet.listSupport.noteRefusal(error, list.bytes)
+      this.#batcher.listSupport.noteRefusal(error, list.bytes)
       return this.#repeat(list, error)
     }
     for (const entry of list.entries) batch.onResponse(entry, response)
@@ -120,7 +120,7 @@ export class ListRequests implements RequestWaiter {
 
   #submitToHooks(slab: EntryBuffer, to: string, timeoutMs: number): void {
     const { instance, table } = this.#sender
-    const { header, template } = this.#outlet
+    const { header, template } = this.#batcher
     const lists = this.#lists
     // All are copied first, because a hook may keep its request, or send.
     const contents = lists.map(list => this.#contentOf(list, Buffer.from(this.#bodyOf(list, slab))))

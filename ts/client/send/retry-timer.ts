@@ -5,8 +5,8 @@ import { RETRY_INTERVAL_MS } from '../retry-rule.js'
 const BLOCKED_FROM_MS = 2 * RETRY_INTERVAL_MS
 
 /**
- * The one interval of a producer, which runs while any of its sends waits. Lines that wait for a broker try again when
- * it fires, so they share one request, and an outage costs the same for any number of sends.
+ * The one interval of a producer, which runs while any of its sends waits. Send queues that wait for a broker try again
+ * when it fires, so they share one request, and an outage costs the same for any number of sends.
  */
 export class RetryTimer {
   #due = new Set<() => void>()

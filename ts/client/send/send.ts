@@ -30,12 +30,12 @@ import { FailedAttempts } from './failed-attempts.js'
 import { noLiteTransactionsError, noTimersError } from './failure.js'
 import { sendError, turnError, unansweredError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
-import type { Line, LineSend } from './line.js'
+import type { SendQueue, QueuedSend } from './send-queue.js'
 import { isListRefusal } from './list-support.js'
 import { findMissing } from './lookups.js'
 import { type Outcome, mayBeStored, noteMayBeStored, outcomeOfError } from './outcome.js'
 import { Destination } from './destination.js'
-import type { Outlet } from './outlet.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import type { QuotaWaits } from './quota-waits.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
@@ -51,15 +51,18 @@ import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
 const MAX_TRANSIT_MS = 10_000
 /** A bulk send has no deadline. This is enough for the largest message at 1 Mbit/s. */
 const MAX_BULK_TRANSIT_MS = 40_000
-/** After a long outage the first send of a line is always about to time out. Its request must still find the broker. */
+/**
+ * After a long outage the first send of a send queue is always about to time out. Its request must still find the
+ * broker.
+ */
 const MIN_PROBE_MS = 1_000
 /** A compressed send is overdue once it has waited for its key for this share of its timeout. */
 const OVERDUE_SHARE = 1 / 3
 
 /**
- * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any line.
- * - `route`, `anyBroker`: it waits in a line of its topic.
- * - `queued`: it has its queue, and waits in the line of that, or only for what it lacks.
+ * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any send queue.
+ * - `route`, `anyBroker`: it waits in a send queue of its topic.
+ * - `queued`: it has its queue, and waits in the send queue of that queue, or only for what it lacks.
  */
 type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | 'ended'
 
@@ -72,7 +75,7 @@ type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | '
  * queue id; this uses the id of the newly chosen queue. Java chooses among the queues it knew at first; this uses the
  * current ones. Java throws `RemotingTooMuchRequestException` when time runs out; here the SendError lists the attempts.
  */
-export class Send implements LineSend, AbortListener {
+export class Send implements QueuedSend, AbortListener {
   serial = 0
   isOvertaken = false
   list: AutoList | undefined = undefined
@@ -90,10 +93,10 @@ export class Send implements LineSend, AbortListener {
   readonly #chargedBytes: number
   #isCompressing = false
   #stage: Stage = 'room'
-  /** The line that it waits in, or has left by. */
-  #line: Line | undefined
-  /** The line that counts its attempt as in flight. */
-  #countedBy: Line | undefined
+  /** The send queue that it waits in, or has left by. */
+  #sendQueue: SendQueue | undefined
+  /** The send queue that counts its attempt as in flight. */
+  #countedBy: SendQueue | undefined
   /** The request for what it lacks, or why the last one failed. */
   #lookup: 'pending' | RocketMQError | undefined
   #attemptStartMs = timers.now()
@@ -154,7 +157,7 @@ export class Send implements LineSend, AbortListener {
     send.#attemptAddress = address
     send.#admission.window = sender.instance.windows.of(address)
     send.#deadline.beginAttempt()
-    if (serial !== 0) send.#countedBy = sender.lines.of(mq)
+    if (serial !== 0) send.#countedBy = sender.sendQueues.of(mq)
     if (plan.signal !== undefined) listenToAbort(plan.signal, send)
     return send
   }
@@ -233,7 +236,7 @@ export class Send implements LineSend, AbortListener {
       if (this.#becomesOverdue) this.#content = { ...this.#content, isOverdue: true }
       return this.#stage === 'route' || this.#isAdmitted()
     }
-    // After a failed lookup it goes, to fail with that.
+    // The lookup has failed. The send is dispatched anyway, because `dispatch()` handles the error of the lookup.
     if (this.#lookup !== undefined) return true
     this.#lookup = 'pending'
     this.#attemptStartMs = timers.now()
@@ -244,11 +247,11 @@ export class Send implements LineSend, AbortListener {
     return false
   }
 
-  go(isProbe: boolean, joined?: AutoList): void {
+  dispatch(isProbe: boolean, joined?: AutoList): void {
     this.list = undefined
     const failure = this.#lookup === 'pending' ? undefined : this.#lookup
     this.#lookup = undefined
-    if (this.keepsPlace && this.#line !== undefined) this.#countedBy ??= this.#line
+    if (this.keepsPlace && this.#sendQueue !== undefined) this.#countedBy ??= this.#sendQueue
     this.#isProbe ||= isProbe
     if (isProbe) this.#deadline.countAllTime()
     if (this.#isStopped) this.#fail(this.#plan.bulk!.failure!)
@@ -259,8 +262,8 @@ export class Send implements LineSend, AbortListener {
     else this.onFailed(failure, 'notSent')
   }
 
-  leaveLine(): void {
-    this.#line = undefined
+  leaveSendQueue(): void {
+    this.#sendQueue = undefined
     this.#continue()
   }
 
@@ -334,13 +337,13 @@ export class Send implements LineSend, AbortListener {
     if (sendStatus !== undefined) {
       const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, msgIdOf(this.#content))
       if (result instanceof ProtocolError) return this.onFailed(result)
-      this.#outlet.listSupport.noteStored(result, isKeyless(this.#content))
+      this.#batcher.listSupport.noteStored(result, isKeyless(this.#content))
       return this.onStored(result, this.#content.bodyBytes)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
     const { error, outcome, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
     if (this.#content.batch && error instanceof BrokerError && isListRefusal(error)) {
-      this.#outlet.listSupport.noteRefusal(error, this.#content.bodyBytes)
+      this.#batcher.listSupport.noteRefusal(error, this.#content.bodyBytes)
     }
     if (isFinal) this.endAttemptWith(error, outcome)
     else if (hasCause(error, 'outOfSequence')) this.#onOutOfSequence(error)
@@ -353,18 +356,18 @@ export class Send implements LineSend, AbortListener {
     if (faults !== undefined) {
       noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
-    this.#outlet.listSupport.noteFailure(this.#content.topic, error)
+    this.#batcher.listSupport.noteFailure(this.#content.topic, error)
     checkRoute(this.#sender, this.#content.topic, this.address, error)
     if (isOverRate(error) && this.#isPacedBy(error)) this.#quotas.refused(this.#content.topic)
     this.#attemptFailed(error, outcome)
   }
 
-  get #outlet(): Outlet {
-    return this.#sender.outletOf(this.#place.brokerName)
+  get #batcher(): BrokerBatcher {
+    return this.#sender.batcherOf(this.#place.brokerName)
   }
 
   get #quotas(): QuotaWaits {
-    return this.#outlet.quotas
+    return this.#batcher.quotas
   }
 
   /** A one-way send that takes a turn asks for a response too, because nothing else could end that turn. */
@@ -382,7 +385,7 @@ export class Send implements LineSend, AbortListener {
   #wouldJoin(list: AutoList, content: SendContent): boolean {
     // The retry of a message that may be stored is a request of its own.
     if (this.#attempts?.mayBeStored === true || this.#plan.unusualFields !== undefined) return false
-    return wouldJoin(this.#outlet, list, content, this.address ?? '', this.#deadline.timeoutMs, this.isBulk)
+    return wouldJoin(this.#batcher, list, content, this.address ?? '', this.#deadline.timeoutMs, this.isBulk)
   }
 
   /** Whether an earlier send of its bulk has failed. */
@@ -394,7 +397,7 @@ export class Send implements LineSend, AbortListener {
   #isAdmitted(): boolean {
     if (this.#isGivenUp) return true
     const address = this.address!
-    const { quotas, listSupport } = this.#outlet
+    const { quotas, listSupport } = this.#batcher
     const firstGate = this.mode === 'oneway' ? undefined : listSupport.closedGate(address, this.#content)
     return this.#admission.ask(this.#sender.instance.windows.of(address), quotas, firstGate)
   }
@@ -416,7 +419,7 @@ export class Send implements LineSend, AbortListener {
 
   /** Whether it belongs to a stream or list, and has waited for as long as that may without progress. */
   #isStalled(): boolean {
-    return this.#stall?.isOverIn(this.#line, this.#admission.window ?? this.#plan.bulk!.window) === true
+    return this.#stall?.isOverIn(this.#sendQueue, this.#admission.window ?? this.#plan.bulk!.window) === true
   }
 
   #isPacedBy(error: RocketMQError): boolean {
@@ -474,8 +477,8 @@ export class Send implements LineSend, AbortListener {
   /** What it has waited for may be there. */
   #continue(): void {
     if (this.#stage !== 'queued' && this.#stage !== 'route') return
-    if (this.#line !== undefined) this.#line.advance()
-    else if (this.prepare()) this.go(false)
+    if (this.#sendQueue !== undefined) this.#sendQueue.advance()
+    else if (this.prepare()) this.dispatch(false)
   }
 
   #typeFound(keepsPriority: boolean): void {
@@ -494,9 +497,9 @@ export class Send implements LineSend, AbortListener {
     if (info !== undefined) return this.#chooseAmong(info)
     this.serial = sender.nextSerial()
     this.#stage = 'route'
-    this.#line = sender.lines.forRoute(topic)
+    this.#sendQueue = sender.sendQueues.forRoute(topic)
     this.#watch()
-    this.#line.enter(this)
+    this.#sendQueue.enter(this)
   }
 
   #routeFound(failure: RocketMQError | undefined): void {
@@ -504,7 +507,7 @@ export class Send implements LineSend, AbortListener {
     const mayWait = failure?.outage === true && !sender.isClosing
     if (mayWait) {
       this.#stall?.attemptFailed(failure, timers.now() - this.#attemptStartMs, true, undefined)
-      this.#line!.takeBack(this, failure, true)
+      this.#sendQueue!.takeBack(this, failure, true)
     }
     this.#uncount(false)
     if (failure === undefined) this.#chooseAmong(sender.table.get(this.#content.topic)!)
@@ -545,8 +548,8 @@ export class Send implements LineSend, AbortListener {
     this.#place.mq = mq
     this.#stage = 'queued'
     this.#attemptStartMs = timers.now()
-    this.#line = this.#sender.lines.of(mq)
-    this.#line.enter(this)
+    this.#sendQueue = this.#sender.sendQueues.of(mq)
+    this.#sendQueue.enter(this)
     if (this.#stage === 'queued') this.#watch()
   }
 
@@ -609,21 +612,21 @@ export class Send implements LineSend, AbortListener {
       requestMs,
       mayMove: this.#place.mayMove
     })
-    if (!getsResponse) this.#outlet.afterCompression(() => this.#end(undefined, undefined))
+    if (!getsResponse) this.#batcher.afterCompression(() => this.#end(undefined, undefined))
     else if (this.mode === 'oneway') void SOON.then(() => this.#releaseOnceSubmitted())
   }
 
   #waitForTurn(): void {
     this.#watch()
-    this.#line!.enter(this)
+    this.#sendQueue!.enter(this)
     this.#uncount(false)
   }
 
   /** The caller of a one-way send does not wait for the response, and may exit as soon as it is told. */
   #releaseOnceSubmitted(): void {
     if (this.isEnded) return
-    this.#outlet.submitAll()
-    this.#outlet.afterCompression(() => {
+    this.#batcher.submitAll()
+    this.#batcher.afterCompression(() => {
       if (this.isEnded || this.#isReleased) return
       const { observer, signal } = this.#plan
       this.#isReleased = true
@@ -684,8 +687,8 @@ export class Send implements LineSend, AbortListener {
   }
 
   #attemptFailed(error: RocketMQError, outcome: Outcome): void {
-    const { table, lines } = this.#sender
-    // It is no longer in flight, so its line stops counting it if it ends here.
+    const { table, sendQueues } = this.#sender
+    // It is no longer in flight, so its send queue stops counting it if it ends here.
     this.#stage = 'queued'
     this.#admission.attemptEnded(false)
     const attempts = this.#record(error, outcome)
@@ -700,33 +703,33 @@ export class Send implements LineSend, AbortListener {
     // The retry is a request of its own, which no batch compresses.
     if (attempts.mayBeStored) this.#compress()
     if (decision !== 'wait') return this.#attemptAgain(mq, error)
-    if (this.keepsPlace) return this.#returnTo(lines.of(mq), error, true)
+    if (this.keepsPlace) return this.#returnTo(sendQueues.of(mq), error, true)
     this.#stage = 'anyBroker'
-    this.#returnTo(lines.forAnyBroker(this.#content.topic), error, true)
+    this.#returnTo(sendQueues.forAnyBroker(this.#content.topic), error, true)
   }
 
   #attemptAgain(mq: MessageQueue, error: RocketMQError): void {
     this.#stage = 'queued'
     this.#admission.attemptEnded(false)
-    if (this.keepsPlace) return this.#returnTo(this.#sender.lines.of(mq), error, false)
+    if (this.keepsPlace) return this.#returnTo(this.#sender.sendQueues.of(mq), error, false)
     this.#enter(mq)
   }
 
-  /** It is back in the line before it stops counting as in flight, or the line would let later sends go. */
-  #returnTo(line: Line, error: RocketMQError, pauses: boolean): void {
+  /** It is back in the send queue before it stops counting as in flight, or the send queue would let later sends go. */
+  #returnTo(sendQueue: SendQueue, error: RocketMQError, pauses: boolean): void {
     const countedBy = this.#countedBy
     this.#countedBy = undefined
-    this.#line = line
+    this.#sendQueue = sendQueue
     this.#watch()
-    line.takeBack(this, error, pauses)
+    sendQueue.takeBack(this, error, pauses)
     countedBy?.attemptEnded(this.serial, false)
   }
 
   #uncount(isStored: boolean): void {
-    const line = this.#countedBy
-    if (line === undefined) return
+    const sendQueue = this.#countedBy
+    if (sendQueue === undefined) return
     this.#countedBy = undefined
-    line.attemptEnded(this.serial, isStored)
+    sendQueue.attemptEnded(this.serial, isStored)
   }
 
   /** Records the latency of an attempt that ended without a broker fault. */
@@ -736,7 +739,7 @@ export class Send implements LineSend, AbortListener {
   }
 
   #watch(): void {
-    const couldHaveLeft = (): boolean => this.#line?.cause === undefined
+    const couldHaveLeft = (): boolean => this.#sendQueue?.cause === undefined
     this.#deadline.watch(() => this.#onWaitOver(), couldHaveLeft, this.#sender.settings.maxWaitMs)
   }
 
@@ -744,7 +747,7 @@ export class Send implements LineSend, AbortListener {
   #onWaitOver(): void {
     const onewayHasBroker = this.mode === 'oneway' && this.#stage === 'queued' && this.address !== undefined
     // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
-    const isStalled = this.#isStalled() && !this.#line!.hasAttemptInFlight
+    const isStalled = this.#isStalled() && !this.#sendQueue!.hasAttemptInFlight
     // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
     const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
     const delaysShutdown = this.#sender.isClosing && this.needsTurn && silentMs >= this.#deadline.timeoutMs
@@ -760,12 +763,13 @@ export class Send implements LineSend, AbortListener {
     const { instance, backPressure, table } = this.#sender
     const { topic } = this.#content
     const { timeoutMs } = this.#deadline
-    const cause = this.#line?.cause
+    const cause = this.#sendQueue?.cause
     if (this.#stage === 'room') this.#fail(backPressure.busy(`waited ${timeoutMs} ms under back-pressure`))
     else if (this.#stage === 'type' && table.get(topic) !== undefined) this.#fail(unknownTypeError(topic, timeoutMs))
     else if (cause !== undefined) this.giveUp(cause)
     else if (this.#attempts !== undefined) this.#giveUp()
-    else if (this.#line?.isKeyInFlight(this) === true) this.#fail(turnError(topic, this.#place.brokerName, timeoutMs))
+    else if (this.#sendQueue?.isKeyInFlight(this) === true)
+      this.#fail(turnError(topic, this.#place.brokerName, timeoutMs))
     else this.#fail(unsentError(instance, topic, this.#place.mq, timeoutMs))
   }
 
@@ -784,7 +788,7 @@ export class Send implements LineSend, AbortListener {
   #end(error: RocketMQError | undefined, result: SendResult | undefined): void {
     if (this.isEnded) return
     const { observer, signal, bulk } = this.#plan
-    // Its request may still be stored, so the line goes on counting that until it has ended too.
+    // Its request may still be stored, so the send queue goes on counting that until it has ended too.
     const isInFlight = this.#stage === 'inFlight'
     if (this.#stage === 'room') this.#sender.backPressure.forget(this)
     this.#stage = 'ended'
@@ -797,7 +801,7 @@ export class Send implements LineSend, AbortListener {
     if (signal !== undefined) stopListening(signal, this)
     this.#sender.ended(this.#chargedBytes, this.#charge)
     this.#notify(error, result)
-    this.#line?.ended(this)
+    this.#sendQueue?.ended(this)
     if (!isInFlight) this.#uncount(false)
   }
 

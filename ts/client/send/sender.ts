@@ -8,9 +8,9 @@ import { needsOwnRequest } from './attempt.js'
 import type { BackPressure, Charge } from './back-pressure.js'
 import { keyOf, toKeep, turnKeysOf } from './content.js'
 import { DroppedOneways } from './dropped-oneways.js'
-import { Lines } from './lines.js'
+import { SendQueues } from './send-queues.js'
 import { ListHeaders } from './list-headers.js'
-import { Outlet } from './outlet.js'
+import { BrokerBatcher } from './broker-batcher.js'
 import { Destination } from './destination.js'
 import type { PublishTable } from './publish-table.js'
 import { RetryTimer } from './retry-timer.js'
@@ -29,7 +29,7 @@ const MAX_SMALL_BODY_BYTES = 64 * 1024
  */
 export class Sender {
   readonly retryTimer = new RetryTimer()
-  readonly lines = new Lines(this.retryTimer)
+  readonly sendQueues = new SendQueues(this.retryTimer)
   readonly listHeaders = new ListHeaders(this)
   readonly compressor: Compressor
   /** The brokers that have got one-way sends. */
@@ -37,8 +37,8 @@ export class Sender {
   readonly droppedOneways = new DroppedOneways(this)
   /** From now on no send waits for an unavailable broker. */
   isClosing = false
-  readonly #outlets = new Map<string, Outlet>()
-  #lastOutlet: Outlet | undefined
+  readonly #batchers = new Map<string, BrokerBatcher>()
+  #lastBatcher: BrokerBatcher | undefined
   #serial = 0
   #unfinished = 0
   #onIdle: (() => void) | undefined
@@ -77,8 +77,8 @@ export class Sender {
       return promise
     }
     const serial = place.mayMove ? 0 : this.nextSerial()
-    const line = plan.observer === undefined ? undefined : this.lines.of(place.mq!)
-    const isBlocked = line?.block() === true
+    const sendQueue = plan.observer === undefined ? undefined : this.sendQueues.of(place.mq!)
+    const isBlocked = sendQueue?.block() === true
     try {
       this.#write(this.#observed(content, plan, place, address), plan, mode, waiter, place, address, serial)
     } catch (thrown) {
@@ -87,7 +87,7 @@ export class Sender {
       this.#leave()
       throw error
     } finally {
-      if (isBlocked) line.unblock()
+      if (isBlocked) sendQueue.unblock()
     }
     return promise
   }
@@ -123,7 +123,7 @@ export class Sender {
   /** The largest list that is worth trying on every broker of a topic. */
   maxListBytes(topic: string): number {
     const names = new Set(this.table.get(topic)?.messageQueues.map(mq => this.table.brokerNameOf(mq)))
-    return Math.min(...[...names].map(name => this.#outlets.get(name)?.listSupport.maxBytes ?? Infinity))
+    return Math.min(...[...names].map(name => this.#batchers.get(name)?.listSupport.maxBytes ?? Infinity))
   }
 
   /** The sends for a master that takes none get only half of back-pressure's room, or they would stop all others. */
@@ -133,14 +133,14 @@ export class Sender {
 
   /** The route by which a new send may choose its queue now. */
   routeOf(topic: string): TopicPublishInfo | undefined {
-    return this.lines.awaitsRoute(topic) ? undefined : this.table.get(topic)
+    return this.sendQueues.awaitsRoute(topic) ? undefined : this.table.get(topic)
   }
 
-  outletOf(brokerName: string): Outlet {
-    if (this.#lastOutlet?.header.brokerName === brokerName) return this.#lastOutlet
-    let outlet = this.#outlets.get(brokerName)
-    if (outlet === undefined) this.#outlets.set(brokerName, (outlet = new Outlet(this, brokerName)))
-    return (this.#lastOutlet = outlet)
+  batcherOf(brokerName: string): BrokerBatcher {
+    if (this.#lastBatcher?.header.brokerName === brokerName) return this.#lastBatcher
+    let batcher = this.#batchers.get(brokerName)
+    if (batcher === undefined) this.#batchers.set(brokerName, (batcher = new BrokerBatcher(this, brokerName)))
+    return (this.#lastBatcher = batcher)
   }
 
   /** The next position in the order of the calls, from 1. */
@@ -163,8 +163,8 @@ export class Sender {
   /** Stops waiting for unavailable brokers, and resolves once every send has ended. */
   async drained(): Promise<void> {
     this.isClosing = true
-    for (const outlet of this.#outlets.values()) outlet.submitAll()
-    this.lines.stopWaiting()
+    for (const batcher of this.#batchers.values()) batcher.submitAll()
+    this.sendQueues.stopWaiting()
     if (this.#unfinished > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
@@ -191,11 +191,13 @@ export class Sender {
     if (bulk !== undefined && features.of(address) === undefined) return undefined
     const window = windows.of(address)
     if (bulk !== undefined) bulk.window = window
-    const { quotas, listSupport } = this.outletOf(place.brokerName)
+    const { quotas, listSupport } = this.batcherOf(place.brokerName)
     if (!isAdmitted(window, quotas, content.topic, mode, bulk !== undefined)) return undefined
     if (listSupport.closedGate(address, content) !== undefined) return undefined
     const keepsPlace = mode !== 'oneway' && !place.mayMove
-    return this.lines.of(place.mq).lets(address, keepsPlace, turnKeysOf(content) !== undefined) ? address : undefined
+    return this.sendQueues.of(place.mq).lets(address, keepsPlace, turnKeysOf(content) !== undefined)
+      ? address
+      : undefined
   }
 
   /** Whether enough is known of the broker: that it keeps the order of a key, has timers, or how it takes lists. */
@@ -229,10 +231,10 @@ export class Sender {
     serial: number
   ): void {
     const mq = place.mq!
-    const outlet = this.outletOf(place.brokerName)
+    const batcher = this.batcherOf(place.brokerName)
     if (mode === 'oneway') {
-      outlet.writeOneway(address, mq, content)
-      return this.#endOneway(outlet, plan, waiter)
+      batcher.writeOneway(address, mq, content)
+      return this.#endOneway(batcher, plan, waiter)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
     const requestMs = attemptTimeoutMs(this.settings, mode, place, 0, timeoutMs)
@@ -243,20 +245,20 @@ export class Sender {
       isBulk: plan.bulk !== undefined,
       hasAllTime: requestMs === timeoutMs
     }
-    const slot = outlet.write(terms, mq, place.mayMove, content)
+    const slot = batcher.write(terms, mq, place.mayMove, content)
     slot.follow(waiter, plan)
     slot.binding = place.binding
     slot.charge = this.admit(content.bodyBytes, content)
     slot.serial = serial
     const isReadBack = !content.batch && content.turnKeys === undefined && content.bodyBytes <= MAX_SMALL_BODY_BYTES
     if (!isReadBack) slot.content = toKeep(content, plan)
-    if (serial !== 0) this.lines.of(mq).attemptBegan(serial, keyOf(content), address)
-    outlet.commit(slot)
+    if (serial !== 0) this.sendQueues.of(mq).attemptBegan(serial, keyOf(content), address)
+    batcher.commit(slot)
   }
 
   /** It ends when the connection has it, because its caller may then exit. */
-  #endOneway(outlet: Outlet, { observer }: SendPlan, waiter: Waiter): void {
-    outlet.afterCompression(() => {
+  #endOneway(batcher: BrokerBatcher, { observer }: SendPlan, waiter: Waiter): void {
+    batcher.afterCompression(() => {
       observer?.ended(undefined, undefined)
       this.#leave()
       fulfil(waiter, undefined)

@@ -14,8 +14,8 @@ export function mayShareNumber(one: number, other: number): boolean {
 }
 
 /**
- * Numbers the attempts of a line. Our broker stores one only if it has stored no later number, and one that follows
- * another in flight only if it has stored that one.
+ * Numbers the attempts of a send queue. Our broker stores one only if it has stored no later number, and one that
+ * follows another in flight only if it has stored that one.
  */
 export class Sequence {
   #number = 1

@@ -30,7 +30,7 @@ export class Slab extends EntryBuffer {
   }
 }
 
-/** The slabs of one outlet. */
+/** The slabs of one batcher. */
 export class Slabs {
   readonly #held = new Set<Slab>()
   #current: Slab | undefined

@@ -36,7 +36,7 @@ export class Slot implements Followers {
   /** Set if a retry is made from this, and not from its entry. */
   content: SendContent | undefined = undefined
   binding: Binding = 'none'
-  /** Its position if its line counts it, and otherwise 0. */
+  /** Its position if its send queue counts it, and otherwise 0. */
   serial = 0
   charge: Charge = 'single'
   signal: Followers['signal'] = undefined

@@ -1,6 +1,6 @@
 import { type RocketMQError, hasCause, isOverRate } from '../../errors.js'
 import { timers } from '../../timers.js'
-import type { Line } from './line.js'
+import type { SendQueue } from './send-queue.js'
 import { STALL_TIMEOUTS } from './retries.js'
 import type { Window } from './window.js'
 
@@ -32,12 +32,12 @@ export class Stall {
     this.#sinceMs = Math.min(this.#sinceMs ?? Infinity, timers.now() - tookMs) + movingMs
   }
 
-  /** Returns whether the time of a send that waits in this line is over. */
-  isOverIn(line: Line | undefined, window: Window | undefined): boolean {
-    if (line?.outage === undefined) return false
-    this.#sinceMs ??= Math.max(this.#endedAtMs, line.outageSinceMs)
-    this.#progressAt(hasCause(line.outage, 'overloaded') ? window?.servedAtMs : undefined)
-    this.#progressAt(line.resumedAtMs)
+  /** Returns whether the time of a send that waits in this send queue is over. */
+  isOverIn(sendQueue: SendQueue | undefined, window: Window | undefined): boolean {
+    if (sendQueue?.outage === undefined) return false
+    this.#sinceMs ??= Math.max(this.#endedAtMs, sendQueue.outageSinceMs)
+    this.#progressAt(hasCause(sendQueue.outage, 'overloaded') ? window?.servedAtMs : undefined)
+    this.#progressAt(sendQueue.resumedAtMs)
     return this.leftMs <= 0
   }
 

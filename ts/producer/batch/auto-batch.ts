@@ -1,4 +1,4 @@
-import { MAX_BATCH_BYTES } from '../../client/send/outlet.js'
+import { MAX_BATCH_BYTES } from '../../client/send/broker-batcher.js'
 import type { ListSettings } from '../../client/send/types.js'
 import { type Message, bodyBytesOf, priorityOf, specialOf } from '../../message/message.js'
 import { MessageConst } from '../../message/properties.js'

@@ -25,7 +25,7 @@ const FIRST_BATCH_ENTRIES = 24
 const HOLD_FROM_IN_FLIGHT = 4
 
 /** Collects the sends of a producer to one broker into batches. */
-export class Outlet {
+export class BrokerBatcher {
   readonly header: SendTemplateFields
   readonly template: SendTemplate
   readonly quotas = new QuotaWaits()
@@ -66,7 +66,7 @@ export class Outlet {
     if (!isListed) this.listSupport.noteSingle(mq.topic)
     const batch = isListed ? this.#listsFor(terms, bytes) : this.#batchFor(mq, terms, bytes)
     if (mayMove) return batch.write(topic, mq, mayMove, content, 0, terms)
-    const { sequence } = this.#sender.lines.of(mq)
+    const { sequence } = this.#sender.sendQueues.of(mq)
     const slot = batch.write(topic, mq, mayMove, content, this.#seriesIn(sequence, terms), terms)
     // A list has one number for all its messages.
     if (slot.list === undefined || slot.list.entries.length === 1) sequence.advance()
@@ -82,10 +82,10 @@ export class Outlet {
   wouldAddTo(list: AutoList, terms: Terms, content: SendContent): boolean {
     const batch = this.#openLists
     if (batch === undefined) return false
-    const { table, lines } = this.#sender
+    const { table, sendQueues } = this.#sender
     const bytes = entryBytesAtMost(table.wireTopic(list.mq.topic), content)
     if (!this.#isListed(terms.address, content, bytes) || !this.#openListsTake(terms, bytes)) return false
-    return batch.lists!.wouldAddTo(list, content, this.#seriesIn(lines.of(list.mq).sequence, terms), bytes)
+    return batch.lists!.wouldAddTo(list, content, this.#seriesIn(sendQueues.of(list.mq).sequence, terms), bytes)
   }
 
   commit(slot: Slot): void {

@@ -7,9 +7,12 @@ import { type KeyedSend, KeyTurns } from './key-turns.js'
 import type { RetryTimer } from './retry-timer.js'
 import { Sequence } from './sequence.js'
 
-/** A send with state of its own, as its line sees it. */
-export interface LineSend extends KeyedSend {
-  /** Whether it stays in this line through failures. Other sends are retried elsewhere, and only wait for their turn here. */
+/** A send with state of its own, as its send queue sees it. */
+export interface QueuedSend extends KeyedSend {
+  /**
+   * Whether it stays in this send queue through failures. Other sends are retried elsewhere, and only wait for their
+   * turn here.
+   */
   readonly keepsPlace: boolean
   readonly isBulk: boolean
   /** Whether it was attempted before. */
@@ -20,16 +23,20 @@ export interface LineSend extends KeyedSend {
   readonly key: string | undefined
   /** Set once a later send with its key has been stored. Another attempt would put it behind that one. */
   isOvertaken: boolean
-  /** Returns whether it can go. Otherwise it gets what it lacks, and then calls {@link Line.advance}. */
+  /**
+   * Returns whether the send can be dispatched. Otherwise it fetches what it lacks, and then calls
+   * {@link SendQueue.advance}.
+   */
   prepare(): boolean
   /**
-   * Its turn has come. If it keeps its place, it is in flight until {@link Line.attemptEnded}.
+   * Starts an attempt, because the turn of the send has come. If it keeps its place, it is in flight until
+   * {@link SendQueue.attemptEnded}.
    *
    * @param joined the list that it may only leave in, because that has earlier sends with its key
    */
-  go(isProbe: boolean, joined?: AutoList): void
-  /** It is no longer in this line, and goes as soon as it can. */
-  leaveLine(): void
+  dispatch(isProbe: boolean, joined?: AutoList): void
+  /** It is no longer in this send queue, and goes as soon as it can. */
+  leaveSendQueue(): void
   /** Fails it, because the broker is unavailable and the producer shuts down. */
   giveUp(cause: RocketMQError): void
 }
@@ -43,15 +50,15 @@ export interface LineSend extends KeyedSend {
 type State = 'flowing' | 'paused' | 'probing' | 'resuming'
 
 /**
- * Owns the order of the sends to one queue. They share a connection, and our broker stores them in that order, so
- * normally all are in flight together and the line only counts them. It holds those that have to wait: for their own
- * compression, for earlier sends, for the window or a quota, or for the broker. On other brokers, the sends of a key
- * also wait for each other ({@link KeyTurns}).
+ * Owns the order of the sends to one message queue. They share a connection, and our broker stores them in that order,
+ * so normally all are in flight together and the send queue only counts them. It holds those that have to wait: for
+ * their own compression, for earlier sends, for the window or a quota, or for the broker. On other brokers, the sends
+ * of a key also wait for each other ({@link KeyTurns}).
  *
- * Sends that have no queue yet wait in a line of their topic, by the same rules.
+ * Sends that have no queue yet wait in a send queue of their topic, by the same rules.
  */
-export class Line {
-  /** Why the line does not flow. */
+export class SendQueue {
+  /** Why the send queue does not flow. */
   cause: RocketMQError | undefined = undefined
   /** The same, while its sends wait for the broker to come back. */
   outage: RocketMQError | undefined = undefined
@@ -62,7 +69,7 @@ export class Line {
   readonly #retryTimer: RetryTimer
   #state: State = 'flowing'
   /** Those that end while they wait stay in here until they are first. */
-  readonly #waiting = new Heap<LineSend>((a, b) => a.serial < b.serial)
+  readonly #waiting = new Heap<QueuedSend>((a, b) => a.serial < b.serial)
   readonly #turns = new KeyTurns(this.#waiting)
   /** Only those that keep their place. */
   readonly #flight = new Flight()
@@ -88,18 +95,20 @@ export class Line {
   }
 
   /** Whether a send that has not left is behind a request with its key. */
-  isKeyInFlight(send: LineSend): boolean {
+  isKeyInFlight(send: QueuedSend): boolean {
     return this.#turns.isInFlight(send)
   }
 
-  /** Whether a new send may leave without entering the line. */
+  /** Whether a new send may leave without entering the send queue. */
   lets(address: string, keepsPlace: boolean, hasKey: boolean): boolean {
     if (this.#isRecovering) return !keepsPlace
     if (this.#isAdvancing || this.#waiting.first !== undefined || (hasKey && !this.#turns.isEmpty)) return false
     return !keepsPlace || this.#mayUse(address)
   }
 
-  /** A send that keeps its place has left without entering the line. It is in flight until {@link attemptEnded}. */
+  /**
+   * A send that keeps its place has left without entering the send queue. It is in flight until {@link attemptEnded}.
+   */
   attemptBegan(serial: number, key: string | undefined, address: string): void {
     this.#flight.add(serial, key, address)
   }
@@ -119,8 +128,8 @@ export class Line {
   }
 
   /** Adds a send at its position, and lets it go if nothing holds it. */
-  enter(send: LineSend): void {
-    if (this.#isRecovering && !send.keepsPlace) return send.leaveLine()
+  enter(send: QueuedSend): void {
+    if (this.#isRecovering && !send.keepsPlace) return send.leaveSendQueue()
     this.#mayHaveSingles ||= !send.isBulk
     this.#waiting.push(send)
     // What the sends lack is fetched for all at once, and not for each when it is first.
@@ -129,7 +138,7 @@ export class Line {
   }
 
   /** Takes back a send whose attempt has failed, and holds the later ones until it is stored. */
-  takeBack(send: LineSend, error: RocketMQError, pauses: boolean): void {
+  takeBack(send: QueuedSend, error: RocketMQError, pauses: boolean): void {
     if (this.#flight.isOvertaken(send.serial)) send.isOvertaken = true
     const wasFlowing = this.#state === 'flowing'
     // That only follows from the failure of an earlier send, which says more.
@@ -141,7 +150,7 @@ export class Line {
       this.#retryTimer.whenFired(this.#probe)
     } else if (this.#state !== 'paused') {
       this.#state = 'probing'
-      // The broker has responded, and a quota may slow the line for any time.
+      // The broker has responded, and a quota may slow the send queue for any time.
       if (isOverRate(error)) this.outage = undefined
     }
     this.#mayHaveSingles ||= !send.isBulk
@@ -167,7 +176,7 @@ export class Line {
   }
 
   /** A send has succeeded or failed for good. */
-  ended(send: LineSend): void {
+  ended(send: QueuedSend): void {
     this.#turns.ended(send)
     this.advance()
   }
@@ -189,7 +198,7 @@ export class Line {
       // A list that has the turns of all its keys overtakes no send with one of those.
       const key = send.key === ANY_KEY && send.needsTurn ? undefined : send.key
       if (send.keepsPlace) this.#flight.add(send.serial, key, send.address)
-      send.go(this.#state === 'probing', joined)
+      send.dispatch(this.#state === 'probing', joined)
     }
     this.#isAdvancing = false
   }
@@ -200,7 +209,7 @@ export class Line {
   }
 
   /** Removes the first send if it may go. */
-  #next(): LineSend | undefined {
+  #next(): QueuedSend | undefined {
     const send = this.#first()
     if (this.#state !== 'flowing') {
       if (!this.#flight.isEmpty) return undefined
@@ -212,7 +221,7 @@ export class Line {
     return send.isBulk && send.isRepeated && this.#mayHaveSingles ? this.#nextSingle() : undefined
   }
 
-  #mayGo(send: LineSend): boolean {
+  #mayGo(send: QueuedSend): boolean {
     return send.prepare() && (!send.keepsPlace || this.#mayUse(send.address))
   }
 
@@ -220,9 +229,9 @@ export class Line {
    * Removes the first single send if it may go. It has a deadline, so of the bulk sends that are being repeated, which
    * can take minutes under a quota, it waits only for those with its key.
    */
-  #nextSingle(): LineSend | undefined {
+  #nextSingle(): QueuedSend | undefined {
     const waiting = this.#waiting.items.filter(send => !send.isEnded)
-    let first: LineSend | undefined
+    let first: QueuedSend | undefined
     for (const send of waiting) if (!send.isBulk && send.serial < (first?.serial ?? Infinity)) first = send
     this.#mayHaveSingles = first !== undefined
     if (first === undefined) return undefined
@@ -232,7 +241,7 @@ export class Line {
     return first
   }
 
-  #first(): LineSend | undefined {
+  #first(): QueuedSend | undefined {
     while (this.#waiting.first?.isEnded === true) this.#waiting.shift()
     return this.#waiting.first
   }
@@ -264,10 +273,10 @@ export class Line {
   #dismissOthers(): void {
     const all = this.#takeAll()
     for (const send of all) if (send.keepsPlace) this.#waiting.push(send)
-    for (const send of all) if (!send.keepsPlace) send.leaveLine()
+    for (const send of all) if (!send.keepsPlace) send.leaveSendQueue()
   }
 
-  #takeAll(): LineSend[] {
+  #takeAll(): QueuedSend[] {
     const all = []
     while (this.#first() !== undefined) all.push(this.#waiting.shift()!)
     return all
