@@ -2,7 +2,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { copiesListHeader, isBefore5 } from '../remoting/version.js'
 import { encodeHeartbeat } from './heartbeat.js'
-import { patient } from './patient.js'
+import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
 /** What the broker at the other end of a connection can do. */
@@ -107,7 +107,7 @@ export class BrokerFeatures {
   }
 
   async #ask(address: string, producerGroup: string, timeoutMs: number): Promise<void> {
-    const options = patient(timeoutMs)
+    const options = idleTimeout(timeoutMs)
     const known = this.#known.get(address)
     if (known === undefined) {
       // Every response carries the version, also a refusal.

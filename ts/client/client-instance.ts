@@ -33,7 +33,7 @@ import { ServiceState, notRunning } from './service-state.js'
 import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
 import { DuplicateIdDetector } from './duplicate-id-detector.js'
-import { patient } from './patient.js'
+import { idleTimeout } from './idle-timeout.js'
 
 /** The interface through which a client instance calls its producers (`impl/producer/MQProducerInner.java`). */
 export interface ProducerInner {
@@ -218,7 +218,7 @@ export class ClientInstance {
    * signal is not an AbortSignal
    */
   waitOptions(signal?: AbortSignal): WaitOptions {
-    return patient(this.config.mqClientApiTimeout, checkedSignal(signal))
+    return idleTimeout(this.config.mqClientApiTimeout, checkedSignal(signal))
   }
 
   /** Asks the name servers for a route. While a master is being replaced, it waits a few seconds for the new one. */

@@ -7,7 +7,7 @@ import type { ExtField, RemotingCommand } from '../remoting/types.js'
 import { MESSAGE_DAMAGED } from './damaged-error.js'
 import type { SubscriptionData } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
-import { patient } from './patient.js'
+import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
 /** The group that Apache's tools read as; every broker has it (`common/MixAll.java#TOOLS_CONSUMER_GROUP`). */
@@ -106,7 +106,7 @@ export class Reads {
   async search(source: Source, timestamp: number): Promise<number> {
     const code = RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
     const extFields = { ...fieldsOf(source), timestamp }
-    const response = await this.#remoting.invoke(source.address, { code, extFields }, patient(this.#timeoutMs))
+    const response = await this.#remoting.invoke(source.address, { code, extFields }, idleTimeout(this.#timeoutMs))
     if (response.code !== ResponseCode.SUCCESS)
       throw new BrokerError(response.code, response.remark, source.address, code, response.extFields)
     return Math.max(0, numberOf(response, 'offset', source))
@@ -132,7 +132,7 @@ export class Reads {
       subVersion: 0,
       after: request.after
     }
-    const limits = request.limits ?? patient(holds ? HOLD_MS + HOLD_MARGIN_MS : this.#timeoutMs)
+    const limits = request.limits ?? idleTimeout(holds ? HOLD_MS + HOLD_MARGIN_MS : this.#timeoutMs)
     const response = await this.#remoting.invoke(address, { code, extFields }, limits)
     if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && !isPull) {
       this.#pullOnly.add(address)

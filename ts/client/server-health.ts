@@ -1,7 +1,7 @@
 import { ConnectionError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { timers } from '../timers.js'
-import { patient } from './patient.js'
+import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
 const PROBE_INTERVAL_MS = 1_000
@@ -71,7 +71,7 @@ export class ServerHealth {
 
   async #probe(address: string, server: Probed, timeoutMs: number): Promise<void> {
     server.probeAtMs = Infinity
-    await this.#remoting.invoke(address, PROBE, patient(timeoutMs, undefined)).catch(() => undefined)
+    await this.#remoting.invoke(address, PROBE, idleTimeout(timeoutMs, undefined)).catch(() => undefined)
     server.probeAtMs = timers.now() + PROBE_INTERVAL_MS
   }
 }

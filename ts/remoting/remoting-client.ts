@@ -223,7 +223,7 @@ export class RemotingClient {
     const token = this.#register(waiter)
     this.#submitWritten(channel)
     this.#callNative(channel.index, native =>
-      native.send(channel.index, template, entries, token, timeoutMs, mayShare, waiter.isPatient === true)
+      native.send(channel.index, template, entries, token, timeoutMs, mayShare, waiter.hasIdleTimeout === true)
     )
     return token
   }
@@ -661,8 +661,8 @@ export class RemotingClient {
   }
 }
 
-function modeOf({ isPatient }: InvokeOptions | RequestWaiter): Mode {
-  return isPatient === true ? Mode.Patient : Mode.Deadline
+function modeOf({ hasIdleTimeout }: InvokeOptions | RequestWaiter): Mode {
+  return hasIdleTimeout === true ? Mode.IdleTimeout : Mode.Deadline
 }
 
 function errorOf({ kind, waitedMs, address, message }: Failure): RocketMQError {

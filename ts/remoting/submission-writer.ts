@@ -12,7 +12,7 @@ export const enum Subqueue {
 /** How a request waits for its response. */
 export const enum Mode {
   Deadline = 0,
-  Patient = 1,
+  IdleTimeout = 1,
   Oneway = 2
 }
 

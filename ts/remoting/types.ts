@@ -43,8 +43,8 @@ export interface RemotingResponse {
 export interface InvokeOptions {
   /** Milliseconds from now until the call fails with `RMQ_TIMEOUT`, connecting included. */
   readonly timeoutMs: number
-  /** See {@link RequestWaiter.isPatient}. */
-  readonly isPatient?: boolean | undefined
+  /** See {@link RequestWaiter.hasIdleTimeout}. */
+  readonly hasIdleTimeout?: boolean | undefined
   /** It does not overtake the sends that wait for the socket, so its response shows that the broker has read them. */
   readonly isBehindSends?: boolean | undefined
   /** Ends the wait with `RMQ_ABORTED`. The broker may still act on the request, unless that was still queued. */
@@ -145,9 +145,10 @@ export interface RequestWaiter {
   /** Read after each outcome: whether that was the last. */
   readonly isEnded: boolean
   /**
-   * Its timeout begins again whenever the connection makes progress towards its response. Otherwise it is a deadline.
+   * Whether the timeout is an idle timeout, which begins again whenever the connection makes progress towards the
+   * response. Otherwise it is a deadline.
    */
-  readonly isPatient?: boolean | undefined
+  readonly hasIdleTimeout?: boolean | undefined
   /** The addon has compressed the batch, whose entries now have this size. Called once, before any of them leaves. */
   onCompressed?(wireBytes: number): void
   /** The broker stored an entry. */

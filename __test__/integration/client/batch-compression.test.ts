@@ -154,12 +154,12 @@ describe('a batch that waits for compression', () => {
     assert.equal(link.topics(), 'C')
   })
 
-  it('outlasts its timeout there if it is patient, and reports its new size', async () => {
+  it('outlasts its timeout there if that is an idle timeout, and reports its new size', async () => {
     await using link = await connect()
     const resume = link.stall()
     const sizes: number[] = []
     const patient = outcomes(1, waiter => {
-      Object.assign(waiter, { isPatient: true, onCompressed: (bytes: number) => sizes.push(bytes) })
+      Object.assign(waiter, { hasIdleTimeout: true, onCompressed: (bytes: number) => sizes.push(bytes) })
       link.client.send(link.broker.address, link.template, entry('A', SYS_FLAGS.LZ4), 20, false, waiter)
     }).catch(String)
     await assert.rejects(link.send([entry('B')], 60), { outage: true })

@@ -78,11 +78,11 @@ describe('behind a full socket', () => {
     assert.equal(link.topics(), 'Large,First,Second,A,Behind,B')
   })
 
-  it('what expires or is aborted is never sent, and a patient request outlasts its timeout', async () => {
+  it('what expires or is aborted is never sent, and a request with an idle timeout outlasts it', async () => {
     await using link = await connect()
     const { client, address } = link
     const large = link.fill()
-    const patient = client.invoke(address, requestTo('Patient'), { timeoutMs: 10, isPatient: true }).catch(String)
+    const patient = client.invoke(address, requestTo('Patient'), { timeoutMs: 10, hasIdleTimeout: true }).catch(String)
     await assert.rejects(link.send([entry('Expired')], 30), { name: 'TimeoutError', outage: true, message: /busy/ })
     const controller = new AbortController()
     const aborted = client.invoke(address, requestTo('Aborted'), { ...LONG, signal: controller.signal })

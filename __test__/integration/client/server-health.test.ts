@@ -108,7 +108,9 @@ describe('a sick master', { concurrency: true }, () => {
     t.after(() => client.close())
     const sent = senderOf(client, server.address, new Compressor(5)).send([entry('T', 0, Buffer.from('b'))])
     const lost = assert.rejects(sent, /responds only on a new connection/)
-    await until('it responds', () => client.invoke(server.address, requestTo('T'), { timeoutMs: 600, isPatient: true }))
+    await until('it responds', () =>
+      client.invoke(server.address, requestTo('T'), { timeoutMs: 600, hasIdleTimeout: true })
+    )
     await lost
   })
 
@@ -119,7 +121,8 @@ describe('a sick master', { concurrency: true }, () => {
     const events: string[] = []
     client.setHealthHandler((_, fault) => events.push(fault === undefined ? 'healthy' : 'sick'))
     client.setCloseHandler(() => events.push('closed'))
-    const timeOut = () => assert.rejects(client.invoke(address, requestTo('T'), { timeoutMs: 600, isPatient: true }))
+    const timeOut = () =>
+      assert.rejects(client.invoke(address, requestTo('T'), { timeoutMs: 600, hasIdleTimeout: true }))
     await client.invoke(address, requestTo('T'), LONG)
     pause()
     senderOf(client, address, new Compressor(5)).send([entry('T', 0, Buffer.from('b'))])

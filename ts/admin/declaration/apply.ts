@@ -29,7 +29,7 @@ const SECTIONS = {
 const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange', 'onWarning']
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
-const MASTER_PATIENCE_MS = 10_000
+const MASTER_WAIT_MS = 10_000
 
 const emitWarning = (warning: string): void => process.emitWarning(warning)
 
@@ -52,8 +52,8 @@ export async function apply(
   placeholderWarnings(declaration).forEach(warn)
   const made = new Map<Entry, AppliedChange<AnyKind>[]>(entries.map(entry => [entry, []]))
   // Declarations are applied when a cluster starts, so its masters may not even be elected yet.
-  const patience = { timeoutMs: MASTER_PATIENCE_MS, awaitsMissingMaster: true }
-  await whileMasterMoves(patience, () => applyEntries(admin, made, options, warn))
+  const wait = { timeoutMs: MASTER_WAIT_MS, awaitsMissingMaster: true }
+  await whileMasterMoves(wait, () => applyEntries(admin, made, options, warn))
   return [...made.values()].flat()
 }
 

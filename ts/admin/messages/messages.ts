@@ -4,7 +4,7 @@ import { CM_RESULTS } from '../../client/consumer-info.js'
 import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
 import { findMessage, findMessagesByKey } from '../../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../../client/validators.js'
-import { FIRST_CONTACT_MS, READ_PATIENCE_MS, waitOut, waitOutAfterContact } from '../../client/wait-out.js'
+import { FIRST_CONTACT_MS, READ_RETRY_MS, waitOut, waitOutAfterContact } from '../../client/wait-out.js'
 import { InvalidArgumentError, excerpt, quoted, toError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -116,7 +116,7 @@ export class MessageAdmin {
     for (const queue of queues) {
       const wait = contacted.has(queue.brokerName) ? waitOutAfterContact : waitOut
       contacted.add(queue.brokerName)
-      const [first, last] = await wait(READ_PATIENCE_MS, () =>
+      const [first, last] = await wait(READ_RETRY_MS, () =>
         Promise.all([
           options.begin === undefined
             ? this.#offsets.min(queue, options)

@@ -5,7 +5,7 @@ import { BrokerError, ClientErrorCode, ConnectionError, RouteError, hasCause } f
 import { ResponseCode } from '../../remoting/request-code.js'
 
 /** How long {@link whileMasterMoves} goes on, and when it begins. */
-export interface Patience extends WaitOptions {
+export interface MasterWait extends WaitOptions {
   /**
    * Also waits for a broker that has no master from the start. Otherwise that fails at once, because the master may be
    * down for good.
@@ -20,12 +20,12 @@ export interface Patience extends WaitOptions {
  * @param attempt has to look up the masters itself. A refused attempt may have taken effect, so it must be safe to
  * repeat.
  */
-export function whileMasterMoves<T>(patience: Patience, attempt: (isRepeat: boolean) => Promise<T>): Promise<T> {
+export function whileMasterMoves<T>(wait: MasterWait, attempt: (isRepeat: boolean) => Promise<T>): Promise<T> {
   const isMove = (error: unknown, isRepeat: boolean): boolean =>
     hasCause(error, 'notMaster') ||
-    (patience.awaitsMissingMaster === true && lacksMaster(error)) ||
+    (wait.awaitsMissingMaster === true && lacksMaster(error)) ||
     (isRepeat && isBetweenMasters(error))
-  return repeatWhile(isMove, patience.timeoutMs, attempt)
+  return repeatWhile(isMove, wait.timeoutMs, attempt)
 }
 
 function lacksMaster(error: unknown): boolean {

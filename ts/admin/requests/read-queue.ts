@@ -2,7 +2,7 @@ import Long from 'long'
 import { MessagesDamagedError } from '../../client/damaged-error.js'
 import type { ReadRequest, ReadResult } from '../../client/reads.js'
 import { USUAL_COUNT } from '../../client/reads.js'
-import { READ_PATIENCE_MS, waitOut } from '../../client/wait-out.js'
+import { READ_RETRY_MS, waitOut } from '../../client/wait-out.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
@@ -23,9 +23,9 @@ export async function* readQueue(
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
   const { messagesPerPull = USUAL_COUNT } = options
-  let address = await waitOut(READ_PATIENCE_MS, () => requests.masterAddress(queue, options))
+  let address = await waitOut(READ_RETRY_MS, () => requests.masterAddress(queue, options))
   const read = (offset: number, count: number): Promise<ReadResult> =>
-    waitOut(READ_PATIENCE_MS, async isRepeat => {
+    waitOut(READ_RETRY_MS, async isRepeat => {
       if (isRepeat) address = await requests.masterAddress(queue, options)
       const request = { offset, count, filter, limits: requests.limits(options) }
       return requests.instance.reads.read({ address, brokerName, mq: queue, liteTopic }, request)

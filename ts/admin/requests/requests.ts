@@ -1,7 +1,7 @@
 import { checkedSignal } from '../../abort-listeners.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { WaitOptions } from '../../client/name-server-api.js'
-import { patient } from '../../client/patient.js'
+import { idleTimeout } from '../../client/idle-timeout.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import {
   BrokerError,
@@ -97,7 +97,7 @@ export class AdminRequests {
 
   /** @throws InvalidArgumentError if the signal is not an AbortSignal */
   limits({ signal }: AdminCallOptions): WaitOptions {
-    return patient(this.#timeoutMs, checkedSignal(signal))
+    return idleTimeout(this.#timeoutMs, checkedSignal(signal))
   }
 
   /**

@@ -16,7 +16,7 @@ import { type QueueRange, TargetTopic } from './target.js'
 import { TopicWriter, Written } from './writer.js'
 
 /** How long it waits for a broker that has gone away during the restore. */
-const PATIENCE_MS = 60_000
+const MAX_BROKER_WAIT_MS = 60_000
 const RETRY_MS = 500
 
 /** Shows what a restore is doing. */
@@ -77,7 +77,7 @@ class TopicRestore {
         if (!this.#hasBegun || !mayPass(error)) throw error
         if (storedAtFailure !== this.written.stored) {
           storedAtFailure = this.written.stored
-          deadlineMs = timers.now() + PATIENCE_MS
+          deadlineMs = timers.now() + MAX_BROKER_WAIT_MS
           this.progress.begin(`${toError(error).message}; trying again`)
         }
         if (timers.now() > deadlineMs) throw error

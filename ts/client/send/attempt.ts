@@ -119,7 +119,7 @@ function submit(sender: Sender, { to, batcher, request, onEnd }: OwnRequest, sen
   }
   const waiter: RequestWaiter = {
     isEnded: true,
-    isPatient: isBulk,
+    hasIdleTimeout: isBulk,
     onResponse(_entry, response) {
       end(outcomeOf(response))
       send.onResponse(response)

@@ -45,7 +45,7 @@ export class Batch implements RequestWaiter, AbortListener {
   /** The longest and the shortest time of its attempts. Only in lists can they differ. */
   requestMs: number
   shortestMs: number
-  readonly isPatient: boolean
+  readonly hasIdleTimeout: boolean
   readonly window: Window
   count = 0
   /** Whether the addon has to compress any of its bodies. */
@@ -89,7 +89,7 @@ export class Batch implements RequestWaiter, AbortListener {
     this.#timeoutMs = terms.timeoutMs
     this.requestMs = this.shortestMs = terms.requestMs
     this.#mixesTimes = lists !== undefined && terms.hasAllTime && !terms.isBulk
-    this.isPatient = terms.isBulk
+    this.hasIdleTimeout = terms.isBulk
     this.window = sender.instance.windows.of(terms.address)
     this.#sender = sender
     this.#batcher = batcher
@@ -109,7 +109,7 @@ export class Batch implements RequestWaiter, AbortListener {
 
   /** Whether an attempt has the same broker and limits, and finds room. */
   takes({ address, timeoutMs, requestMs, isBulk, hasAllTime }: Terms, bytes: number): boolean {
-    if (address !== this.address || isBulk !== this.isPatient || !this.#slab!.hasRoom(bytes)) return false
+    if (address !== this.address || isBulk !== this.hasIdleTimeout || !this.#slab!.hasRoom(bytes)) return false
     return this.#mixesTimes ? hasAllTime : timeoutMs === this.#timeoutMs && requestMs === this.requestMs
   }
 

@@ -198,10 +198,10 @@ export class BrokerBatcher {
     this.#hold ??= { timer: timers.setTimeout(() => this.submitAll(), maxMs), startMs: timers.now(), maxMs }
   }
 
-  #submitIfFull({ lists, count, bytes, isPatient, window }: Batch): void {
+  #submitIfFull({ lists, count, bytes, hasIdleTimeout, window }: Batch): void {
     // The next batch of a key has to wait for this one, so only a whole window keeps the link busy.
     const windowBytes = lists?.hasKeys === true ? window.bytes : window.batchBytes
-    const fillsWindow = (isPatient || window.isBusy) && bytes >= windowBytes
+    const fillsWindow = (hasIdleTimeout || window.isBusy) && bytes >= windowBytes
     const isLarge = bytes >= MAX_BATCH_BYTES
     if (lists === undefined) {
       const maxCount = this.#inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES

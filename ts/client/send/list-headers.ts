@@ -1,7 +1,7 @@
 import { MessageConst } from '../../message/properties.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { parseFastJson } from '../../route/fast-json.js'
-import { patient } from '../patient.js'
+import { idleTimeout } from '../idle-timeout.js'
 import { withoutProperties } from './content.js'
 import type { Sender } from './sender.js'
 import type { SendContent } from './types.js'
@@ -55,7 +55,7 @@ export class ListHeaders {
   async #hasBatchQueues(address: string, topic: string, timeoutMs: number): Promise<boolean> {
     const { instance, table } = this.#sender
     const request = { code: RequestCode.GET_TOPIC_CONFIG, extFields: { topic: table.wireTopic(topic) } }
-    const { code, body } = await instance.remoting.invoke(address, request, patient(timeoutMs))
+    const { code, body } = await instance.remoting.invoke(address, request, idleTimeout(timeoutMs))
     // A send is about to create the topic, or the user may not read its settings.
     if (code !== ResponseCode.SUCCESS) return false
     const { attributes } = parseFastJson(body, 'the topic configuration') as { attributes?: Record<string, unknown> }

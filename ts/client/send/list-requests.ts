@@ -42,8 +42,8 @@ export class ListRequests implements RequestWaiter {
     return this.#batch.isEnded
   }
 
-  get isPatient(): boolean {
-    return this.#batch.isPatient
+  get hasIdleTimeout(): boolean {
+    return this.#batch.hasIdleTimeout
   }
 
   /** Returns the token of the requests, unless RPC hooks see them. */
@@ -129,7 +129,7 @@ export class ListRequests implements RequestWaiter {
       const request = sendRequest(header, table.wireQueue(list.mq), contents[index]!, more)
       const waiter: RequestWaiter = {
         isEnded: true,
-        isPatient: this.isPatient,
+        hasIdleTimeout: this.hasIdleTimeout,
         onResponse: (_entry, response) => this.onResponse(index, response),
         onFailed: (_entry, error) => this.onFailed(index, error)
       }

@@ -568,12 +568,12 @@ export class Send implements QueuedSend, AbortListener {
     }
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
-    const isPatient = this.isBulk || this.mode === 'oneway'
-    if (isPatient && this.#attempts === undefined) this.#deadline.renew()
+    const hasIdleTimeout = this.isBulk || this.mode === 'oneway'
+    if (hasIdleTimeout && this.#attempts === undefined) this.#deadline.renew()
     const leftMs = this.#deadline.beginAttempt()
-    if (leftMs <= 0 && !isPatient) return this.#onTimeout()
+    if (leftMs <= 0 && !hasIdleTimeout) return this.#onTimeout()
     try {
-      this.#transmit(mq, address, isPatient ? this.#deadline.timeoutMs : leftMs, joined)
+      this.#transmit(mq, address, hasIdleTimeout ? this.#deadline.timeoutMs : leftMs, joined)
     } catch (error) {
       this.endAttemptWith(asRocketMQError(error), 'notSent')
     }

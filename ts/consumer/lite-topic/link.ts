@@ -1,6 +1,6 @@
 import { Backoff } from '../../client/backoff.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import { patient } from '../../client/patient.js'
+import { idleTimeout } from '../../client/idle-timeout.js'
 import { BrokerError, NotSupportedError, asRocketMQError, hasCause } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
@@ -266,7 +266,7 @@ export class Link {
   async #invoke(request: RemotingRequest, timeoutMs: number): Promise<RemotingCommand> {
     const { instance } = this.#owner.member
     const address = instance.requireMaster(this.brokerName)
-    const response = await instance.remoting.invoke(address, request, patient(timeoutMs))
+    const response = await instance.remoting.invoke(address, request, idleTimeout(timeoutMs))
     const { code, remark } = response
     if (code === ResponseCode.SUCCESS || code === ResponseCode.POLLING_TIMEOUT) return response
     if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)

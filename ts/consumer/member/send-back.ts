@@ -3,7 +3,7 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import type { InnerMessage } from '../../client/inner-producer.js'
 import { CLIENT_INNER_PRODUCER_GROUP } from '../../client/inner-producer.js'
 import { wrapNamespace } from '../../client/namespace.js'
-import { patient } from '../../client/patient.js'
+import { idleTimeout } from '../../client/idle-timeout.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, NotSupportedError, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
@@ -160,7 +160,7 @@ async function sendReference(
   const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
   const retry = { delayLevel, delayMs, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
-  const limits = patient(TIMEOUT_MS, signal)
+  const limits = idleTimeout(TIMEOUT_MS, signal)
   await once(message, (copyId, retryAge) =>
     instance.brokerApi.consumerSendMessageBack(
       address,
@@ -225,7 +225,7 @@ export async function sendLetterWithoutRoute(
   const kind = { batch: false, reply: false, deduplicationIds: undefined, compress: false, bodyBytes: copy.body.length }
   const request = sendRequest(template, { topic: retryTopic, queueId: 0 }, { ...copy, ...kind }, copy)
   const address = instance.requireMaster(brokerName)
-  const { code, remark, extFields } = await instance.remoting.invoke(address, request, patient(TIMEOUT_MS))
+  const { code, remark, extFields } = await instance.remoting.invoke(address, request, idleTimeout(TIMEOUT_MS))
   if (code !== ResponseCode.SUCCESS) throw new BrokerError(code, remark, address, request.code, extFields)
 }
 

@@ -1,7 +1,7 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { encodeFinished } from '../../client/finished-offsets.js'
 import { mapPaced } from '../../client/paced.js'
-import { patient } from '../../client/patient.js'
+import { idleTimeout } from '../../client/idle-timeout.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, TimeoutError, firstOf, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -11,7 +11,7 @@ import type { OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
 
 /** The timeout of a request, as in Java. */
-const REQUEST = patient(5_000)
+const REQUEST = idleTimeout(5_000)
 
 interface AtOffset {
   readonly offset: number

@@ -1,7 +1,7 @@
 import { isPopReadAsPull } from '../../causes.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
-import { patient } from '../../client/patient.js'
+import { idleTimeout } from '../../client/idle-timeout.js'
 import { BrokerError, NotSupportedError, ProtocolError, isOverRate } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import { encodeFailure } from '../../message/failure.js'
@@ -144,7 +144,7 @@ export class PopRequests {
       renews: request.renews || undefined,
       endsHeld: request.endsHeld || undefined
     }
-    const response = await this.#instance.remoting.invoke(address, { code, extFields }, patient(timeoutMs))
+    const response = await this.#instance.remoting.invoke(address, { code, extFields }, idleTimeout(timeoutMs))
     switch (response.code) {
       case ResponseCode.SUCCESS:
       case ResponseCode.POLLING_TIMEOUT:

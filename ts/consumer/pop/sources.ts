@@ -9,7 +9,7 @@ import { TopicSearch } from '../rebalance/topic-search.js'
 import { MAX_POP_MESSAGES } from './requests.js'
 
 /** The other brokers of a priority topic wait no longer than this for one that does not respond. */
-const PATIENCE_MS = 500
+const MAX_BROKER_WAIT_MS = 500
 /** An offer is trusted for so many round trips, which bounds the share of time that workers wait for offers. */
 const FRESH_ROUND_TRIPS = 10
 const MIN_FRESH_MS = 20
@@ -59,14 +59,15 @@ export class Source {
   }
 
   isResponsive(nowMs: number): boolean {
-    return this.error === undefined && nowMs - (this.sentMs[0] ?? nowMs) < PATIENCE_MS
+    return this.error === undefined && nowMs - (this.sentMs[0] ?? nowMs) < MAX_BROKER_WAIT_MS
   }
 
   /** Notes what a response says about the backlog. */
   reported(hasBacklog: boolean, offer: number | undefined, roundTripMs: number): void {
     this.hasBacklog = hasBacklog
     this.offer = hasBacklog ? offer : undefined
-    this.freshUntilMs = timers.now() + Math.max(MIN_FRESH_MS, FRESH_ROUND_TRIPS * Math.min(roundTripMs, PATIENCE_MS))
+    this.freshUntilMs =
+      timers.now() + Math.max(MIN_FRESH_MS, FRESH_ROUND_TRIPS * Math.min(roundTripMs, MAX_BROKER_WAIT_MS))
   }
 }
 

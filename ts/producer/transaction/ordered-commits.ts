@@ -1,6 +1,6 @@
 import type { EndTransactionHeader } from '../../client/broker-api.js'
 import type { ClientInstance } from '../../client/client-instance.js'
-import { patient } from '../../client/patient.js'
+import { idleTimeout } from '../../client/idle-timeout.js'
 import { RequestCode } from '../../remoting/request-code.js'
 
 /**
@@ -26,7 +26,7 @@ export class OrderedCommits {
     timeoutMs: number
   ): Promise<void> {
     const request = () =>
-      instance.brokerApi.invoke(address, RequestCode.END_TRANSACTION, { ...header }, patient(timeoutMs))
+      instance.brokerApi.invoke(address, RequestCode.END_TRANSACTION, { ...header }, idleTimeout(timeoutMs))
     const committed = this.#last.get(key)?.then(request) ?? request()
     const ended = Promise.allSettled([committed])
     this.#last.set(key, ended)
