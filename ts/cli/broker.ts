@@ -102,7 +102,7 @@ export function brokerCommand(terminal: Terminal): Command {
     .addOption(
       new Option(
         '--join <list>',
-        "use a running cluster's name servers (its --peers): as a further set with --peers, or with --standby"
+        "use a running cluster's name servers (its --peers): as an additional node set with --peers, or with --standby"
       )
         .argParser(hosts)
         .conflicts(['nameServer', 'nameServerPort', 'secure'])

@@ -10,11 +10,11 @@ interface Responding {
 /** By their names in a broker's statistics. */
 const DESCRIPTIONS: Readonly<Record<string, string>> = { tls: 'TLS', clientCertificates: 'client certificates' }
 
-/** Names the nodes that are kept out, and those that serve although others check more. */
+/** Names the nodes that are kept out, and those that serve although others have stricter security settings. */
 export function unequalProtection(brokers: readonly Responding[]): Finding[] {
   return brokers.flatMap(({ address, runtime }) => {
     const { keptOut, ownChecks, stateKeeper } = runtime
-    if (keptOut !== undefined) return [fault(`${address} checks less than its cluster`, keptOut)]
+    if (keptOut !== undefined) return [fault(`${address} has weaker security settings than its cluster`, keptOut)]
     if (ownChecks === undefined) return []
     const ofCluster = brokers.filter(other => other.runtime.stateKeeper === stateKeeper).flatMap(checksOf)
     const own = checksOf({ address, runtime })

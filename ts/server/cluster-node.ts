@@ -33,17 +33,17 @@ export async function findMembership(
 
 /** With the name of an existing replica group, the new nodes would only become additional replicas of that group. */
 export function checkOwnName({ peers, join }: NativeMembership, brokerName: string): void {
-  const isFurtherSet = peers.length > 0 && join.length > 0
-  if (!isFurtherSet || !DEFAULT_GROUP_NAME.test(brokerName)) return
+  const isAdditionalSet = peers.length > 0 && join.length > 0
+  if (!isAdditionalSet || !DEFAULT_GROUP_NAME.test(brokerName)) return
   throw new ConfigError(
-    'a further set of nodes needs a brokerName (--broker-name) of its own, such as set2-a; broker-a to broker-h are those of the first'
+    'an additional node set needs a brokerName (--broker-name) of its own, such as set2-a; broker-a to broker-h are those of the first set'
   )
 }
 
 function check({ peers, join, standby, nameServers, clock, auth, tls, nameServerCredentials }: Options): void {
   if (peers.length === 0 && !standby)
     throw new ConfigError(
-      'option join (--join) needs peers (--peers) for a further set of nodes, or standby (--standby)'
+      'option join (--join) needs peers (--peers) for an additional node set, or standby (--standby)'
     )
   if (peers.length < MIN_NODES && !standby) {
     throw new ConfigError(`option peers needs at least ${MIN_NODES} nodes, so that one may fail`)

@@ -1,4 +1,4 @@
-/** A node that would check less than its cluster neither leads nor serves. */
+/** A node with weaker security settings than its cluster neither leads nor serves. */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { it } from 'node:test'
@@ -90,7 +90,7 @@ it('a cluster is secured node by node, also under a secured master, and then kee
   await until('the cluster counts as secured', requiresUsers)
   await cluster.restart(2, {})
   await cluster.assertKeptOut(2)
-  assert.match(await cluster.diagnosis(), /checks less than its cluster/)
+  assert.match(await cluster.diagnosis(), /has weaker security settings than its cluster/)
   await cluster.restart(2, AUTH)
   await cluster.ready(2)
 })

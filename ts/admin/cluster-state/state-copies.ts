@@ -49,7 +49,7 @@ export interface Keeper {
   readonly name: string
   /** The names of the brokers that have its state, its own included. */
   readonly brokerNames: readonly string[]
-  /** The name of its set, for each broker of a further set. */
+  /** The name of its set, for each broker of an additional node set. */
   readonly sets: Readonly<Record<string, string>>
   /** All replicas that its controllers know, which includes those that are down and those of other brokers. */
   readonly replicas: readonly (BrokerAt & { readonly isAlive: boolean })[]

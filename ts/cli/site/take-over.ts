@@ -52,7 +52,8 @@ export async function takeOver(terminal: Terminal, directory: string, options: O
   const { brokerName } = (await readTakeOver(directory))!
   terminal.print('taken over; start it together with two empty nodes:')
   terminal.print(`${startCommand(directory, brokerName)} --peers <nodes>`)
-  if (brokerName !== FIRST_GROUP) terminal.print('for a further set, add --join with the nodes of the new first set')
+  if (brokerName !== FIRST_GROUP)
+    terminal.print('for an additional node set, add --join with the nodes of the new first set')
 }
 
 /** What the standby and its cluster demand. One of an earlier release has no record, and only its users tell. */
