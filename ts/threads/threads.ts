@@ -8,10 +8,9 @@ import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { Piscina } from 'piscina'
-import { gateOf } from '../consumer/listener/call-gate.js'
 import type { CallContext } from '../consumer/listener/call-signals.js'
 import { offTheClock } from '../consumer/listener/call-signals.js'
-import { drainedSignalOf } from '../consumer/queues/in-flight.js'
+import { consumerOf } from '../consumer/listener/consumer-lookup.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { hasDefinedValue } from '../message/typed-topic.js'
@@ -84,11 +83,11 @@ export function threadHandler(
 
   return async (message, context = {}) => {
     const { signal = neverAborted, timeoutSignal = null } = context as Partial<CallContext>
-    const drained = drainedSignalOf(signal)
+    const { gate, drained } = consumerOf(signal) ?? {}
     drained?.throwIfAborted()
     let pool = pools.get(signal)
     if (pool === undefined) {
-      pool = { piscina: startPool(threads, drained), turns: new Turns(threads, signal, gateOf(signal)) }
+      pool = { piscina: startPool(threads, drained), turns: new Turns(threads, signal, gate) }
       pools.set(signal, pool)
     }
     const { piscina, turns } = pool

@@ -51,17 +51,6 @@ export class CallGate {
   }
 }
 
-const gates = new WeakMap<AbortSignal, CallGate>()
-
-/** Makes a gate known to those who have only the `signal` of a listener's context. */
-export function registerGate(signal: AbortSignal, gate: CallGate): void {
-  gates.set(signal, gate)
-}
-
-export function gateOf(signal: AbortSignal): CallGate | undefined {
-  return gates.get(signal)
-}
-
 /**
  * Gives a consumer class its getter `paused`. Subclasses may have a field of that name from before it existed, so an
  * assignment creates that field instead of throwing.

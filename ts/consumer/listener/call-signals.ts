@@ -24,7 +24,10 @@ export class ListenerContext {
 }
 
 const timeouts = new WeakMap<CallContext, AbortController>()
-/** By `timeoutSignal`. While a wait is open, `ms` lacks the current time. */
+/**
+ * The key is the `timeoutSignal`, because a thread handler may get a copy of the context. While a wait is open, `ms`
+ * lacks the current time.
+ */
 const waits = new WeakMap<AbortSignal, { open: number; ms: number }>()
 
 /** The controller of a call's `timeoutSignal`. It is made on demand, because it costs more than a short call. */

@@ -9,9 +9,10 @@ import type { RateLimit } from '../config/rate-limit.js'
 import type { HeldMessages, ListenerState, ValueReader } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
-import { CallGate, registerGate } from './call-gate.js'
+import { CallGate } from './call-gate.js'
 import type { CallContext } from './call-signals.js'
 import { isOwnAbort, timeoutOf } from './call-signals.js'
+import { registerConsumer } from './consumer-lookup.js'
 import { RateLimiter } from './rate-limiter.js'
 import type { StatusOf } from './results.js'
 import { Rotation } from '../queues/rotation.js'
@@ -92,7 +93,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     const { signal } = this.inFlight
     this.gate = options.gate ?? new CallGate()
     this.gate.watch(() => this.#admitAgain(), signal)
-    registerGate(signal, this.gate)
+    registerConsumer(signal, { gate: this.gate, drained: this.inFlight.drainedSignal })
     options.watchGroup?.(signal)
   }
 

@@ -6,13 +6,6 @@ import type { Frame } from './call-stack.js'
 
 let instances = 0
 
-const drainedSignals = new WeakMap<AbortSignal, AbortSignal>()
-
-/** Given the `signal` of a listener's context, the signal that fires when its consumer has stopped waiting for calls. */
-export function drainedSignalOf(signal: AbortSignal): AbortSignal | undefined {
-  return drainedSignals.get(signal)
-}
-
 /** Counts listener calls and send-backs in flight, so that they can be drained. */
 export class InFlight {
   #count = 0
@@ -23,14 +16,15 @@ export class InFlight {
   readonly #drained = new AbortController()
   /** Fires when the drain starts. */
   readonly signal: AbortSignal = this.#ending.signal
+  /** Fires when the drain has stopped waiting. */
+  readonly drainedSignal: AbortSignal = this.#drained.signal
 
   /** The function name that marks the listener calls of this consumer in async stack traces. */
   readonly frameName = `rocketmqListener${++instances}`
 
   constructor() {
     // All calls of the listener share the signal, and Node.js warns of a leak when more than ten wait on it.
-    setMaxListeners(0, this.signal, this.#drained.signal)
-    drainedSignals.set(this.signal, this.#drained.signal)
+    setMaxListeners(0, this.signal, this.drainedSignal)
   }
 
   began(queue: HeldMessages): void {
