@@ -1,5 +1,7 @@
 /** Administration while consumers run, calls are stopped, and there are two brokers. */
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { after, before, describe, it } from 'node:test'
 import { examineGroup } from '../../../ts/doctor/group.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
@@ -78,6 +80,19 @@ describe('steering a cluster', () => {
     await giveUp('Met', 4)
     await Promise.allSettled([admin.messages.replay('Met'), admin.messages.replay('Met')])
     await assertStored('Met', 8)
+  })
+
+  it('replays again within seconds after a replay was killed', async () => {
+    await giveUp('Killed', 4)
+    const program = `
+      const { Admin } = require(${JSON.stringify(require.resolve('../../../ts/index.js'))})
+      const admin = new Admin({ namesrvAddr: '${server.nameServerAddress}' })
+      admin.start().then(() => admin.messages.replay('Killed', { filter: () => process.kill(process.pid, 'SIGKILL') }))`
+    await once(spawn(process.execPath, ['-e', program], { stdio: 'inherit' }), 'exit')
+    await assert.rejects(admin.messages.replay('Killed'), /another replay of \S+ is running/)
+    // A lock that is only not renewed lasts for a minute.
+    await until('the lock is free', () => admin.messages.replay('Killed').catch(() => 0), { timeoutMs: 30_000 })
+    await assertStored('Killed', 8)
   })
 
   it('sets offsets of resting groups only, where the broker would rewind running members', async () => {

@@ -109,7 +109,7 @@ class Replay {
         // `letters` may name one twice.
         const wanted = batch.filter(isWanted)
         if (isSelective) await stored.prepare(wanted.map(offsetOf))
-        const outcomes = await lock.holdDuring(this.#batches.send(wanted))
+        const outcomes = await this.#batches.send(wanted)
         await this.#finish(stored, outcomes, isSelective)
         // A skipped dead letter stays pending, so the later ones are recorded one by one.
         isSelective ||= outcomes.some(({ error }) => error !== undefined)

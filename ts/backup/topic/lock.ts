@@ -1,12 +1,9 @@
 /** Lets one restore at a time write to a topic. */
+import { BrokerLock, LOCK_RENEWAL_MS } from '../../admin/requests/broker-lock.js'
 import type { AdminRequests, BrokerAt } from '../../admin/requests/requests.js'
-import type { QueueLockSet } from '../../client/broker-api.js'
-import { TOOLS_GROUP } from '../../client/reads.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { pause, timers } from '../../timers.js'
 
-/** A broker frees a lock a few seconds after its connection has closed (`meta/locks.rs`). */
-const RENEW_MS = 1_000
 /** A broker that has restarted keeps a lock for 30 seconds. */
 const TRUSTED_MS = 25_000
 const POLL_MS = 200
@@ -21,8 +18,8 @@ export class LockLapsed extends Error {}
 export class RestoreLock implements AsyncDisposable {
   /** Stops the writes that still wait, which can take long under a quota. */
   onLapse: (lapse: LockLapsed) => void = () => undefined
-  readonly #held: BrokerAt[] = []
-  readonly #timer = timers.setInterval(() => void this.#renew(), RENEW_MS)
+  readonly #held: BrokerLock[] = []
+  readonly #timer = timers.setInterval(() => void this.#renew(), LOCK_RENEWAL_MS)
   #renewedAtMs = Date.now()
   #renewal: Promise<void> | undefined
   #lapse: LockLapsed | undefined
@@ -35,29 +32,26 @@ export class RestoreLock implements AsyncDisposable {
 
   /** Waits until it has the lock. All restores must pass the brokers in the same order. */
   async take(brokers: readonly BrokerAt[], onWaiting: () => void): Promise<void> {
-    for (const broker of brokers) {
-      for (let attempts = 0; !(await this.#lock(broker)); attempts++) {
+    for (const { address, brokerName } of brokers) {
+      const lock = new BrokerLock(this.requests, address, new MessageQueue(this.topic, brokerName, 0), this.clientId)
+      for (let attempts = 0; !(await lock.tryLock()); attempts++) {
         if (attempts === 0) onWaiting()
         await pause(POLL_MS)
       }
-      this.#held.push(broker)
+      this.#held.push(lock)
     }
   }
 
   /** Call it before each write. @throws LockLapsed */
   async check(): Promise<void> {
-    if (Date.now() - this.#renewedAtMs > 2 * RENEW_MS) await this.#renew()
+    if (Date.now() - this.#renewedAtMs > 2 * LOCK_RENEWAL_MS) await this.#renew()
     if (this.#lapse !== undefined) throw this.#lapse
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     timers.clearInterval(this.#timer)
     await this.#renewal
-    const { brokerApi } = this.requests.instance
-    const unlock = (broker: BrokerAt) =>
-      brokerApi.unlockBatchMQ(broker.address, this.#locksOn(broker), { timeoutMs: RENEW_MS })
-    // The lock expires by itself, so a failure to free it must not hide how the restore ended.
-    await Promise.allSettled(this.#held.map(unlock))
+    await Promise.all(this.#held.map(lock => lock.unlock({ timeoutMs: LOCK_RENEWAL_MS })))
   }
 
   #renew(): Promise<void> {
@@ -69,7 +63,7 @@ export class RestoreLock implements AsyncDisposable {
     if (this.#lapse !== undefined) return
     const startMs = Date.now()
     try {
-      const answers = await Promise.all(this.#held.map(broker => this.#lock(broker)))
+      const answers = await Promise.all(this.#held.map(lock => lock.tryLock()))
       const isLate = answers.length > 0 && Date.now() - this.#renewedAtMs > TRUSTED_MS
       if (isLate || answers.includes(false)) this.#lapse = new LockLapsed(`the lock on topic ${this.topic} has expired`)
       this.#renewedAtMs = startMs
@@ -77,15 +71,5 @@ export class RestoreLock implements AsyncDisposable {
       this.#lapse = new LockLapsed(`the lock on topic ${this.topic} cannot be renewed`, { cause })
     }
     if (this.#lapse !== undefined) this.onLapse(this.#lapse)
-  }
-
-  async #lock(broker: BrokerAt): Promise<boolean> {
-    const locks = { ...this.#locksOn(broker), endsOnClose: true } as const
-    const held = await this.requests.instance.brokerApi.lockBatchMQ(broker.address, locks, this.requests.limits({}))
-    return held.size > 0
-  }
-
-  #locksOn({ brokerName }: BrokerAt): QueueLockSet {
-    return { consumerGroup: TOOLS_GROUP, clientId: this.clientId, mqSet: [new MessageQueue(this.topic, brokerName, 0)] }
   }
 }
