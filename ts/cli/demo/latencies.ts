@@ -1,7 +1,10 @@
 /** Buckets for each power of two: a value is off by at most one part in this many. */
 const BUCKETS_PER_OCTAVE = 256
 
-/** A histogram of durations with a fixed size, from 1 µs to over an hour, exact to 0.4 %. */
+/**
+ * A histogram of durations with a fixed size, from 1 µs to over an hour, exact to 0.4 %. The demo records every send,
+ * and `createHistogram()` of `node:perf_hooks` takes several times as long for that.
+ */
 export class Latencies {
   /** The longest, in milliseconds. */
   maxMs = 0
