@@ -1,6 +1,6 @@
 /**
  * Why a server has refused a request. This package's servers say so in a field of the response. Apache's servers and
- * earlier releases have only their remarks, and no other file matches those.
+ * earlier releases have only their remarks, which this file matches.
  */
 
 /** The causes that code decides by. The first six are values of the field `cause` (`crates/codec/src/refusal.rs`). */

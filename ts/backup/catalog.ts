@@ -114,7 +114,7 @@ export class Catalog {
     const plain = faults.findLast(fault => fault instanceof PlainSnapshot)
     if (plain !== undefined)
       throw new Error(
-        `${plain.message}. Leave the key out for this place, and use another directory or prefix for encrypted backups`
+        `${plain.message}. Leave the key out for this location, and use another directory or prefix for encrypted backups`
       )
   }
 

@@ -53,20 +53,20 @@ export class Signatures {
     return true
   }
 
-  /** Warns if some of these snapshots count without a signature. */
+  /** Warns if some of these snapshots are accepted without a signature. */
   warnOfAccepted(snapshots: readonly string[]): void {
     const accepted = snapshots.filter(name => this.#accepted.has(name))
     if (accepted.length === 0) return
     const warning = `warning: ${this.storage.locate()} has snapshots without a signature`
     if (this.#isSigned(ALL_ARE_SIGNED))
       return this.onNotice(
-        `${warning}, which count because of ${UNSIGNED_VARIABLE}=accept: ${accepted.map(stemOf).join(', ')}. A ` +
-          'backup with that setting signs them, so move any that you have not taken out of this place'
+        `${warning}, which are accepted because of ${UNSIGNED_VARIABLE}=accept: ` +
+          `${accepted.map(stemOf).join(', ')}. A backup with that setting signs them, so first remove any that you have not taken`
       )
     this.onNotice(
       `${warning}, as release 0.6.0 wrote them, so nothing proves that they were written with the secret key. The ` +
-        'next backup signs them. If this place was signed before, somebody has removed its signatures; then set ' +
-        `${UNSIGNED_VARIABLE}=refuse`
+        'next backup signs them. If this backup location was signed before, somebody has removed its signatures; ' +
+        `then set ${UNSIGNED_VARIABLE}=refuse`
     )
   }
 

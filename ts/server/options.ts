@@ -68,8 +68,8 @@ export const BROKER_OPTIONS = {
   /** Requires credentials and a permission for every request. @default none: access is unrestricted */
   auth,
   /**
-   * Lets a node check less than its cluster has so far. It also lets a data directory that was restored, or has taken
-   * over, from a secured server start without that server's security settings.
+   * Lets a node have weaker security settings than its cluster has had so far. It also lets a data directory that was
+   * restored, or has taken over, from a secured server start without that server's security settings.
    * @default false
    */
   allowUnsecured: bool(false),

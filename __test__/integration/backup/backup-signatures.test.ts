@@ -167,7 +167,7 @@ describe('an encrypted backup', () => {
     assert.deepEqual((await place.listed()).numbers, [1])
     assert.match((await place.run(backUp, { [UNSIGNED]: 'yes' })).stderr, /must be accept or refuse/)
     const { stderr } = await place.run(backUp, { [UNSIGNED]: 'accept' })
-    assert.match(stderr, /without a signature, which count because of \S+ 0000002-[\w-]+\. /)
+    assert.match(stderr, /without a signature, which are accepted because of \S+ 0000002-[\w-]+\. /)
     assert.doesNotMatch(stderr, /removed its signatures/)
     assert.deepEqual(await place.listed(), { numbers: [1, 2, 3], stderr: '' })
   })

@@ -1,4 +1,5 @@
-//! The N-API addon: conversion between JavaScript and the crates below, no decisions.
+//! The N-API addon. It converts between JavaScript and the crates below, and frames, compresses and inflates for the
+//! client.
 
 mod backup;
 mod backup_topic;

@@ -112,7 +112,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         from_start: true,
         orderly: true,
         attempt_id: fields.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
-        is_renewed: parsed(request, "renews", false)?,
+        is_renewed: fields.renews == Some(true),
         gives_up_at: None,
         reports_gaps: fields.reports_gaps == Some(true),
     };

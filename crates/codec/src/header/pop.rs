@@ -72,6 +72,8 @@ headers! {
         runs_ahead: Option<bool> = "runsAhead",
         /// As in [`PopMessageRequestHeader`].
         reports_gaps: Option<bool> = "reportsGaps",
+        /// As in [`PopMessageRequestHeader`].
+        renews: Option<bool> = "renews",
     }
 
     /// Request header of NOTIFY_UNSUBSCRIBE_LITE (200073), `NotifyUnsubscribeLiteRequestHeader.java`.
