@@ -1,7 +1,7 @@
 /**
  * A replica must not lose its protection because of a forgotten flag. A broker with weaker security settings than its
- * cluster refuses to serve, but only once it knows the cluster's settings, and only if it is started as a slave or under
- * a controller. Nor can the broker close the name server beside it. So the start itself is refused here.
+ * cluster refuses to serve, but only once it knows the cluster's settings, and only if it is started as a slave or
+ * under a controller. Nor can the broker close the name server beside it. So the start itself is refused here.
  */
 import { type Role, readRecord } from '../data-directory/record.js'
 import { hasFollowed, hasHadSlave, knownSecurity } from '../data-directory/replica.js'

@@ -124,7 +124,9 @@ export class LiteUser {
     if (epoch === this.#epoch()) for (const message of acked) message.acks.set(group, 'confirmed')
   }
 
-  /** Takes a turn of each name for the wildcard group, and hands it back. Nobody may get those names while they wait. */
+  /**
+   * Takes a turn of each name for the wildcard group, and hands it back. Nobody may get those names while they wait.
+   */
   async #handBack(member: string, maxPerName: number, waitMs: number): Promise<void> {
     const { time } = this.world.model
     const [epoch, startedAt] = [this.#epoch(), time.now]

@@ -6,8 +6,9 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
  */
 export interface GroupLimitSettings {
   /**
-   * How many messages the consumers may hold at a time, from 1 to 1,000,000. One that waits for its retry does not count. In a lite
-   * group it counts the lite topics that members hold, each of which runs one job at a time. `null` removes the limit.
+   * How many messages the consumers may hold at a time, from 1 to 1,000,000. One that waits for its retry does not
+   * count. In a lite group it counts the lite topics that members hold, each of which runs one job at a time. `null`
+   * removes the limit.
    *
    * @default no limit
    */

@@ -79,7 +79,8 @@ export class GroupAdmin {
    * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the group exists on one of
    *   the brokers; nothing is changed
    * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
-   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group while a node runs an earlier release
+   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group while a node runs an
+   *   earlier release
    */
   async create(
     group: string,
@@ -104,7 +105,8 @@ export class GroupAdmin {
    *
    * @param where @default all brokers that have the group
    * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
-   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group while a node runs an earlier release
+   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group while a node runs an
+   *   earlier release
    */
   async update(
     group: string,

@@ -57,8 +57,10 @@ export class ScheduleAdmin {
    * @param name 1 to 127 letters, digits, `-`, `_`, `.` or `:`
    * @throws InvalidArgumentError for an unknown field or an invalid message
    * @throws BrokerError for an invalid name, expression or time zone, a missing topic, or above a limit
-   * @throws NotSupportedError if the topic or lite topic is not on the broker that fires it, or that broker lacks `waitFor`
-   * @throws RouteError while the broker that fires it is down, or for a `liteTopic` of a missing topic if there are several brokers
+   * @throws NotSupportedError if the topic or lite topic is not on the broker that fires it, or that broker lacks
+   *   `waitFor`
+   * @throws RouteError while the broker that fires it is down, or for a `liteTopic` of a missing topic if there are
+   *   several brokers
    */
   async set<Topic extends AnyTopic = AnyTopic>(
     name: string,
@@ -84,7 +86,8 @@ export class ScheduleAdmin {
       )
     }
     const existing = entries.find(isFiring) ?? entries[0]
-    // A lite topic moves when a broker is added or away. That must not fail the call that every process makes at its start.
+    // A lite topic moves when a broker is added or away. That must not fail the call that every process makes at its
+    // start.
     const isSameLiteTopic = existing !== undefined && decodeMessage(existing.body).liteTopic === liteTopic
     const having = route && brokersHaving(topic, isSameLiteTopic ? undefined : liteTopic, route)
     const destination = liteTopic === undefined ? `topic ${topic}` : `lite topic ${liteTopic} of ${topic}`

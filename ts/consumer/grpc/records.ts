@@ -40,7 +40,9 @@ const TEXTS: readonly (readonly [string, number])[] = [
   ['TRACE_CONTEXT', SYSTEM.traceContext]
 ]
 
-/** What the proxy needs to settle a delivery. The handle is never parsed, because a cloud's may differ from Apache's. */
+/**
+ * What the proxy needs to settle a delivery. The handle is never parsed, because a cloud's may differ from Apache's.
+ */
 export interface Receipt {
   readonly handle: string
   readonly messageId: string

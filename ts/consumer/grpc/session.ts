@@ -1,6 +1,6 @@
 /**
- * A proxy keeps each client's settings in memory, and fails its calls once it has forgotten them. So a session announces
- * itself before its first call, on each new connection, and after each error that may have this cause.
+ * A proxy keeps each client's settings in memory, and fails its calls once it has forgotten them. So a session
+ * announces itself before its first call, on each new connection, and after each error that may have this cause.
  */
 import { randomUUID } from 'node:crypto'
 import type { OutgoingHttpHeaders } from 'node:http2'

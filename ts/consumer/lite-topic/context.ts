@@ -15,7 +15,8 @@ export interface LiteTopicContext {
    * Pauses this lite topic when the listener returns, and then delivers the same message again. That uses no attempt. Other lite
    * topics continue. The broker does a wait of more than a second, by its clock, so that wait outlasts this member.
    *
-   * On Apache's broker and earlier releases the member waits itself, and fetches no more while 10,000 messages or 64 MiB wait in it.
+   * On Apache's broker and earlier releases the member waits itself, and fetches no more while 10,000 messages or 64
+   * MiB wait in it.
    *
    * @param ms from 0 to 43200000 (12 hours)
    * @throws InvalidArgumentError

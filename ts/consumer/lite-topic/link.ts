@@ -162,8 +162,8 @@ export class Link {
     const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
     const { brokerName } = this
     const fetchLimit = member.fetchLimit(topic, brokerName)
-    // Other brokers fill a pop from its first lite topic, so there the whole pop is a turn for each free worker. That is
-    // one turn while the workers are busy, and grows when they wait for messages.
+    // Other brokers fill a pop from its first lite topic, so there the whole pop is a turn for each free worker. That
+    // is one turn while the workers are busy, and grows when they wait for messages.
     const maxForTurns = this.#takesTurns ? Infinity : turnSize * Math.max(wantedNames, 1)
     const sentMs = timers.now()
     const extFields = {

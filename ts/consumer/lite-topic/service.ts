@@ -164,8 +164,8 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   }
 
   /**
-   * A lite topic that finds no free worker after its wait goes to the end of the broker's round. Waiting here, enough of
-   * them would keep the member from fetching any other.
+   * A lite topic that finds no free worker after its wait goes to the end of the broker's round. Waiting here, enough
+   * of them would keep the member from fetching any other.
    */
   protected override resume(serialQueue: SerialQueue): void {
     const held = serialQueue.processQueue as HeldName

@@ -30,7 +30,9 @@ export class TurnSize {
     this.#spentMs = this.#spentMs * DECAY + spentMs
   }
 
-  /** A turn that ends in a wait counts as a whole one. Otherwise waiting lite topics would be fetched in full batches. */
+  /**
+   * A turn that ends in a wait counts as a whole one. Otherwise waiting lite topics would be fetched in full batches.
+   */
   recordWait(finished: number, spentMs: number): void {
     this.record(finished, Math.max(spentMs, TURN_MS))
   }

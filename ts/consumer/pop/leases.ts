@@ -127,7 +127,9 @@ export class Leases {
     this.#acks.send()
   }
 
-  /** Makes held messages visible to the group again, without counting an attempt. By default all of them, and at once. */
+  /**
+   * Makes held messages visible to the group again, without counting an attempt. By default all of them, and at once.
+   */
   release(messages: Iterable<MessageExt> = this.#held.keys(), change?: Change): void {
     const changes: Promise<void>[] = []
     const expired: MessageExt[] = []

@@ -364,8 +364,8 @@ export class PopReceiver implements Popping {
   }
 
   /**
-   * A proxy holds every pop that finds nothing, and does not say so. Its pop therefore counts as immediate only until it
-   * is overdue. After that it reserves no workers, which another broker may need.
+   * A proxy holds every pop that finds nothing, and does not say so. Its pop therefore counts as immediate only until
+   * it is overdue. After that it reserves no workers, which another broker may need.
    */
   #expect(source: Source, isInTime: Promise<boolean>, reserved: number): void {
     const expected: Promise<unknown> = isInTime

@@ -41,7 +41,9 @@ export interface Change {
   readonly suspend?: boolean
   /** For a lite topic: how many attempts the message has used in all. Brokers that ignore this go by `suspend`. */
   readonly usedAttempts?: number
-  /** For a lite topic on a broker that takes turns: returns the later messages of the batch too. None uses an attempt. */
+  /**
+   * For a lite topic on a broker that takes turns: returns the later messages of the batch too. None uses an attempt.
+   */
   readonly handsBack?: boolean
   /** See {@link PopRequest.renews}. */
   readonly renews?: boolean
@@ -105,7 +107,10 @@ export function storedTopicOf({ topic, retryFlag }: PopCheckpoint, group: string
   return retryFlag === '0' ? topic : `${RETRY_PREFIX}${group}${retryFlag === '1' ? '_' : '+'}${topic}`
 }
 
-/** The POP requests of one consumer group over remoting (`impl/MQClientAPIImpl.java`, `remoting/protocol/header/ExtraInfoUtil.java`). */
+/**
+ * The POP requests of one consumer group over remoting (`impl/MQClientAPIImpl.java`,
+ * `remoting/protocol/header/ExtraInfoUtil.java`).
+ */
 export class PopRequests {
   readonly #instance: ClientInstance
   readonly #group: string
