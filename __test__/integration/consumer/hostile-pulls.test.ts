@@ -104,6 +104,17 @@ describe('a consumer whose broker answers a pull', () => {
     })
   }
 
+  it('with a message that it has already sent reports that, and delivers it once', async () => {
+    const records = [record(100, 'first'), record(101, 'second')]
+    await using setting = await setUp((request, count) =>
+      count <= 2 ? found(request, records.slice(0, count)) : undefined
+    )
+    const { bodies, reports } = setting
+    await until('the second is delivered', () => bodies.includes('second'), { everyMs: 5 })
+    assert.deepEqual(bodies, ['first', 'second'])
+    assert.match(reports[0]!.error.message, /returned 1 messages from before the requested offset/)
+  })
+
   it('with bodies that do not inflate gets the others, and makes dead letters of those', async () => {
     const text = compressBody('ZLIB', Buffer.from('compressed'))
     await using setting = await setUp((request, count) => {

@@ -154,6 +154,22 @@ describe('a worker behind a proxy', () => {
     await until('all have run', () => done().size === jobs.length, { timeoutMs: 60_000 })
   })
 
+  it('signs its calls, and is refused a topic that its user may not read', async () => {
+    const root = { accessKey: 'root', secretKey: 'the-secret-of-root' }
+    await using secured = await startServer({ grpcPort: 0, auth: { admin: root } })
+    await using rootAdmin = await startAdmin(secured, { credentials: root })
+    await using rootProducer = await startProducer(secured, { credentials: root })
+    await rootProducer.send({ topic: 'signed', body: 'job' })
+    await rootAdmin.access.createUser('guest', { password: 'the-secret-of-guest' })
+    await using proxy = await FakeProxy.start(secured)
+    await using consumer = await startWorker(proxy, { topic: 'signed', credentials: root })
+    await consumer.untilReceived(1)
+    const reports: Error[] = []
+    const credentials = { accessKey: 'guest', secretKey: 'the-secret-of-guest' }
+    await using _ = await startWorker(proxy, { topic: 'signed', credentials, onError: error => reports.push(error) })
+    assert.match(reports[0]!.message, /has no permission .* \(response code 16,/)
+  })
+
   it('reports the replays that it cannot receive', async () => {
     // Our broker would move the replay to a member of its own gRPC port.
     await using scene = await scripted('replayed')

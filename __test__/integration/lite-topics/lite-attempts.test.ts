@@ -11,6 +11,7 @@ import { DELIVERY_LIMIT, LISTENER_FAILURE, OUTAGE, allow, allowInFile } from '..
 import { startConsumer } from '../../support/checks/lite-consumers.js'
 import { bodies, numbers, setUp, take } from '../../support/checks/lite-topics.js'
 import { until } from '../../support/until.js'
+import { WITHOUT_TURNS } from '../helpers/without-turns.js'
 
 allowInFile(OUTAGE)
 
@@ -33,10 +34,11 @@ describe('the attempts of a lite message', { concurrency: true }, () => {
   it('add up over members that shut down during its back-off', async () => {
     await using t = await setUp(server)
     await t.send('a', 'bad', 'good')
-    // The broker cannot wait for a day, so the member does, and its shutdown ends the wait.
-    const [calls, pauses]: [string[], number[]] = [[], [1, 86_400_000, 86_400_000]]
+    const [calls, pauses]: [string[], number[]] = [[], [1, 3_600_000, 3_600_000]]
     const retry = { attempts: 4, backoff: () => pauses.shift()! }
-    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), retry, onError: allow(LISTENER_FAILURE) }
+    // Without turns the member does the wait, and its shutdown ends it.
+    const own = { retry, onError: allow(LISTENER_FAILURE), rpcHook: WITHOUT_TURNS }
+    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), ...own }
     for (const count of [2, 3, 5]) {
       await using _ = await startConsumer(options, ({ body, reconsumeTimes }) => {
         calls.push(`${body} ${reconsumeTimes}`)

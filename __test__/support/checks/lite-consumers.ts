@@ -110,6 +110,17 @@ export function liteConsumers(server: () => LiteServer, timeoutMs = 12_000): voi
     assert.deepEqual(seen, ['first 0', 'second 1', 'second 2'])
   })
 
+  it('a member of an exclusive group without onLost reports a name that another takes', async () => {
+    await using t = await setUp(server())
+    const reports: string[] = []
+    const options = { ...t.at, consumerGroup: await t.group({ 'lite.sub.model': 'Exclusive' }) }
+    await using first = await startConsumer({ ...options, onError: error => reports.push(error.message) }, () => {})
+    await using second = await startConsumer(options, () => {})
+    await first.subscribe('a')
+    await second.subscribe('a')
+    assert.match(await until('the report', () => reports[0], soon), /has subscribed to it; set the option onLost/)
+  })
+
   it('a member of an exclusive group is told when another takes its name', async () => {
     await using t = await setUp(server())
     const lost: string[] = []

@@ -49,6 +49,17 @@ describe('keys, ids and lite topics among replica groups', () => {
     assert.deepEqual(places(info), places(infoOf(WHOLE)))
   })
 
+  it('keep them for 35 seconds while a master outside a cluster is away, and then move to the others', t => {
+    mockTimers(t)
+    const before = infoOf({ a: { 0: '' }, b: { 0: '' }, c: { 0: '' } })
+    const others = { b: { 0: '' }, c: { 0: '' } }
+    const info = infoOf(others, 'T', before)
+    t.mock.timers.tick(34_999)
+    assert.deepEqual(places(info), places(before))
+    t.mock.timers.tick(1)
+    assert.deepEqual(places(info), places(infoOf(others)))
+  })
+
   it('leave other sends to the groups that have a master', () => {
     const { messageQueues } = infoOf({ a: { 2: 'abc' }, b: { 0: 'abc' } })
     assert.equal(messageQueues.map(({ brokerName }) => brokerName).join(''), 'bb')
