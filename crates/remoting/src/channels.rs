@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_env::panics::{catch_async, injection_point};
-use rocketmq_env::{Clock, sleep};
+use rocketmq_env::{Clock, sleep_until};
 use tokio::sync::Notify;
 
 use crate::channel::Channel;
@@ -132,6 +132,8 @@ impl<H: ChannelHandler> Shared<H> {
 /// Times out requests: one timer for all, set to the earliest.
 async fn sweep<H: ChannelHandler>(shared: Arc<Shared<H>>) {
     while !shared.closed.load(Ordering::Acquire) {
+        // A virtual clock may advance before the sleep begins, and then stop. So the sleep counts from here.
+        let uptime = shared.clock.uptime();
         let now = shared.now_ms();
         let at = shared.sweep_at_ms.load(Ordering::Acquire);
         if at <= now {
@@ -148,7 +150,7 @@ async fn sweep<H: ChannelHandler>(shared: Arc<Shared<H>>) {
                 if at == u64::MAX {
                     std::future::pending::<()>().await;
                 }
-                sleep(&shared.clock, Duration::from_millis(at - now)).await;
+                sleep_until(&shared.clock, uptime.saturating_add(Duration::from_millis(at - now))).await;
             } => {}
         }
     }
