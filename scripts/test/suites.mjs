@@ -23,8 +23,8 @@ const SLOW_FILES = [
   'simulation/groups',
   'simulation/masters',
   // They start several node processes or several clusters.
-  ...integration('cluster', ['added-groups', 'cluster-identity', 'cluster-state', 'elections', 'further-set', 'peers']),
-  ...integration('cluster', ['retention-replicas', 'second-site', 'wrong-clock']),
+  ...integration('cluster', ['added-groups', 'additional-set', 'cluster-identity', 'cluster-state', 'elections']),
+  ...integration('cluster', ['peers', 'retention-replicas', 'second-site', 'wrong-clock']),
   ...integration('backup', ['restored-groups']),
   ...integration('producer', ['retry-once']),
   ...integration('security', ['secured-take-over']),

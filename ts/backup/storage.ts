@@ -21,7 +21,7 @@ export interface ByteRange {
 /** A file that was asked for does not exist. */
 export class MissingFile extends Error {}
 
-/** Failures that may pass are retried here, so every error is final. It names the place, the cause and the remedy. */
+/** Temporary failures are retried here, so every error is final. It names the location, the cause and the remedy. */
 export interface Storage extends Disposable {
   /** The path or URL of a file, or without a name that of the root, for messages. */
   locate(name?: string): string

@@ -359,7 +359,7 @@ export type Members = {
    */
   groups: Array<string>
   /**
-   * The name of its set, for each group of a further set.
+   * The name of its set, for each group of an additional node set.
    */
   sets: { [key in string]: string }
   /**

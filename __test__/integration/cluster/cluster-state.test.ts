@@ -17,7 +17,7 @@ const retentionAt = async (admin: Admin, address: string): Promise<string> => {
   return `${fileReservedTime} ${(await admin.brokers.configSources(address))?.['fileReservedTime'] ?? 'default'}`
 }
 
-it('a further set has the state from its start, and gets what it has missed before it lets a client in', async () => {
+it('an additional node set has the state from its start, and gets what it has missed before it lets a client in', async () => {
   await using first = await (await Site.plan(SECURED)).start()
   const { admin } = first
   for (const name of ['shop', 'leaked']) await admin.access.createUser(name, superUser(name))

@@ -115,7 +115,7 @@ describe('a second site', () => {
     assert.equal(oldFiles().length, 2)
   })
 
-  it('stops a further set too, and tells the logs of the sets apart', async () => {
+  it('stops an additional node set too, and tells the logs of the sets apart', async () => {
     await using first = await (await Site.plan()).start()
     await using further = await Site.plan()
     await using second = await Site.plan()
@@ -150,7 +150,10 @@ describe('a second site', () => {
     )
     await standbys[1].start(flags)
     await second.ready(secondFurther.nodes)
-    await until('the further set has its message', async () => (await bodiesIn(second.admin, 'Long')).length === 1)
+    await until(
+      'the additional node set has its message',
+      async () => (await bodiesIn(second.admin, 'Long')).length === 1
+    )
     const { stdout } = await succeeds(['site', 'rejoin', first.nodes[0]!.dataDir, '-n', second.nameServerAddress])
     assert.match(stdout, /1 message that the other site lacks/)
   })

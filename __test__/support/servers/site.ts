@@ -1,4 +1,4 @@
-/** Three nodes in processes of their own, which a test starts as a cluster, as standbys or as a further set. */
+/** Three nodes in processes of their own, which a test starts as a cluster, standbys or an additional node set. */
 import { join } from 'node:path'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type AdminOptions } from '../../../ts/index.js'
@@ -75,7 +75,7 @@ export class Site implements AsyncDisposable {
     return ['--join', this.nameServerAddress, '--standby']
   }
 
-  /** The flags of its own nodes, as a further set of another site's cluster. */
+  /** The flags of its own nodes, as an additional node set of another site's cluster. */
   asSetOf(cluster: Site, brokerName: string): string[] {
     const peers = this.nodes.map(({ address }) => address).join(',')
     return ['--join', cluster.nameServerAddress, '--peers', peers, '--broker-name', brokerName]
@@ -98,7 +98,7 @@ export class Site implements AsyncDisposable {
     return this
   }
 
-  /** Starts the nodes as a further set of another site's cluster. */
+  /** Starts the nodes as an additional node set of another site's cluster. */
   async join(cluster: Site, brokerName: string): Promise<void> {
     await Promise.all(this.nodes.map(node => node.start(this.asSetOf(cluster, brokerName))))
     await this.ready(this.nodes, cluster.admin)

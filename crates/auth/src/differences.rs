@@ -1,4 +1,4 @@
-//! Users in which a further set of nodes differed from the cluster when it began to follow it.
+//! Users in which an additional node set differed from the cluster when it began to follow it.
 //!
 //! Taking the cluster's version would lock out the set's clients, or let in some that were refused there. So the set
 //! keeps its own until an administrator chooses one, and every change applies to all versions meanwhile.

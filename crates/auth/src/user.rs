@@ -201,7 +201,7 @@ pub struct Users {
     pub(crate) by_name: BTreeMap<String, Arc<User>>,
     /// Users from the settings whose name is in `by_name` with another password.
     pub(crate) namesakes: Vec<Arc<User>>,
-    /// The [versions of further sets](crate::differences), by the name of the user.
+    /// The [versions of additional node sets](crate::differences), by the name of the user.
     pub(crate) differences: BTreeMap<String, Versions>,
 }
 

@@ -36,7 +36,7 @@ impl From<NativeMembership> for Membership {
             (None, true) => Self::Single,
             (None, false) => Self::Standby { controllers },
             (Some(peers), true) => Self::FirstSet(peers),
-            (Some(peers), false) => Self::FurtherSet { peers, controllers },
+            (Some(peers), false) => Self::AdditionalSet { peers, controllers },
         }
     }
 }

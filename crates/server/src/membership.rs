@@ -42,8 +42,8 @@ pub enum Membership {
     /// The node and its peers run the cluster's name servers and controllers.
     FirstSet(Peers),
     /// The node and its peers add replica groups to a cluster.
-    FurtherSet {
-        /// The nodes of the further set.
+    AdditionalSet {
+        /// The nodes of the additional node set.
         peers: Peers,
         /// `host:port` of the name servers of the first set.
         controllers: Vec<String>,
@@ -76,9 +76,10 @@ impl Membership {
 
     /// The place of the broker at `index` among the node's replica `groups`.
     pub(crate) fn placement(&self, groups: &[String], index: usize, has_name_server: bool) -> Placement {
-        // A further set has no controllers that wait for each other at its first start, so its brokers have to.
+        // An additional node set has no controllers that wait for each other at its first start, so its brokers have
+        // to.
         let founders = match self {
-            Self::FurtherSet { peers, .. } => peers.addresses.len(),
+            Self::AdditionalSet { peers, .. } => peers.addresses.len(),
             _ => 0,
         };
         if groups.len() == 1 {
@@ -86,7 +87,7 @@ impl Membership {
         }
         let is_preferred = match self {
             Self::Single => true,
-            Self::FirstSet(peers) | Self::FurtherSet { peers, .. } => index % peers.addresses.len() == peers.own,
+            Self::FirstSet(peers) | Self::AdditionalSet { peers, .. } => index % peers.addresses.len() == peers.own,
             Self::Standby { .. } => false,
         };
         Placement { groups: groups.to_vec(), is_preferred, founders, has_name_server }
@@ -94,7 +95,7 @@ impl Membership {
 
     fn peers(&self) -> Option<&Peers> {
         match self {
-            Self::FirstSet(peers) | Self::FurtherSet { peers, .. } => Some(peers),
+            Self::FirstSet(peers) | Self::AdditionalSet { peers, .. } => Some(peers),
             Self::Single | Self::Standby { .. } => None,
         }
     }
@@ -103,7 +104,7 @@ impl Membership {
         match self {
             Self::Single => None,
             Self::FirstSet(peers) => Some(&peers.addresses),
-            Self::FurtherSet { controllers, .. } | Self::Standby { controllers } => Some(controllers),
+            Self::AdditionalSet { controllers, .. } | Self::Standby { controllers } => Some(controllers),
         }
     }
 }

@@ -28,7 +28,7 @@ const TUNNEL_MARK: u8 = 0xF7;
 /// How long a healthy cluster may take for anything.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// An error is something that may pass. A broken promise is a panic.
+/// An error may be temporary. A broken promise is a panic.
 pub(crate) type Attempt<T = ()> = Result<T, String>;
 pub(crate) type Fields<'a> = [(&'a str, &'a dyn Display)];
 

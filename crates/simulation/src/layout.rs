@@ -53,7 +53,7 @@ pub(crate) struct Set {
 }
 
 impl Set {
-    /// The further set of the first site.
+    /// The additional node set of the first site.
     pub(crate) const SECOND: Self = Self { site: 0, index: 1 };
 
     /// The first set of its site, which runs the name servers and controllers.

@@ -194,7 +194,7 @@ impl Node {
         match (self.plan.is_cluster(), self.has_name_server()) {
             (false, _) => Membership::Single,
             (true, true) => Membership::FirstSet(peers),
-            (true, false) => Membership::FurtherSet { peers, controllers: self.name_servers() },
+            (true, false) => Membership::AdditionalSet { peers, controllers: self.name_servers() },
         }
     }
 

@@ -16,7 +16,7 @@ const USAGE: &str = "Usage: npm run simulate -- [options]
   --minutes N      stop after this time (default: 30)
   --fault NAME     strike only with this fault, such as 'slow CPUs'
   --scenario NAME  follow this script, of which a seed decides only the timing
-  --layouts        only the seeds with users, replica groups, further sets and a second site
+  --layouts        only the seeds with users, replica groups, additional node sets and a second site
   --jobs N         seeds that run at once (default: one for each core)";
 const PROGRESS: Duration = Duration::from_secs(30);
 /// A run that spins without a system call ends after this much CPU time. The longest runs need a few minutes on a slow machine.

@@ -50,7 +50,7 @@ mod scenario {
     }
 
     #[test]
-    fn a_further_set_stops_after_a_take_over_although_no_controller_confirms_its_own_stop() {
+    fn an_additional_set_stops_after_a_take_over_although_no_controller_confirms_its_own_stop() {
         run("lost-response");
     }
 
@@ -250,9 +250,9 @@ mod slow {
         assert!(trace.contains("groups: 2, sets: 1, has_second_site: true"), "this seed has another layout now");
     }
 
-    /// The other seeds have a further set only with one replica group.
+    /// The other seeds have an additional node set only with one replica group.
     #[test]
-    fn a_further_set_with_replica_groups_follows_the_first() {
+    fn an_additional_set_with_replica_groups_follows_the_first() {
         let trace = simulate(&["--seed", "160"]);
         assert!(trace.contains("groups: 2, sets: 2"), "this seed has another layout now");
     }

@@ -79,7 +79,7 @@ export class Survey {
   }
 }
 
-/** Users are read from the first master, and a further set may have its own version of one. */
+/** Users are read from the first master, and an additional node set may have its own version of one. */
 function keeperFirst(keeper: string, names: readonly string[]): string[] {
   return names.toSorted((a, b) => Number(b === keeper) - Number(a === keeper))
 }

@@ -37,9 +37,9 @@ pub(crate) struct ClusterSetting {
     pub(crate) change: u64,
 }
 
-/// A further set of nodes that follows the keeper.
+/// An additional node set that follows the keeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FurtherSet {
+pub struct AdditionalSet {
     /// The names of its replica groups.
     pub groups: Vec<String>,
     /// The quotas in which it differed when it began to follow. It keeps them until an administrator chooses one
@@ -71,7 +71,7 @@ pub struct ClusterRecord {
     pub(crate) changes: u64,
     pub(crate) settings: Vec<ClusterSetting>,
     /// By the name of the set's first replica group.
-    pub sets: BTreeMap<String, FurtherSet>,
+    pub sets: BTreeMap<String, AdditionalSet>,
     /// The oldest first.
     pub take_overs: Vec<TakeOver>,
 }
@@ -129,7 +129,7 @@ pub(crate) struct NodeCopy {
     copy: Mutex<ClusterCopy>,
     /// Set while the node lacks the users and settings of the cluster.
     pub(crate) is_awaited: AtomicBool,
-    /// Set while the node checks less than the cluster.
+    /// Set while the node has weaker security settings than the cluster.
     pub(crate) lacks_checks: AtomicBool,
 }
 

@@ -61,7 +61,7 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     }
     let Some(row) = row else { return handle(call, None) };
     // The master checks the permissions of what is forwarded: they may depend on a record that this replica lacks.
-    // Those of a send do not, and the master of a further set may get a revocation later than this node.
+    // Those of a send do not, and the master of an additional node set may get a revocation later than this node.
     let checks_permissions = forwarding.is_none() || row.class == Class::Send;
     if checks_permissions && config.authorizes(request.code) && !user.as_ref().is_ok_and(|user| user.is_super()) {
         row.visit_resources(core, request, |resource, actions| {

@@ -52,7 +52,8 @@ pub(super) struct Row {
     /// Whether a replica without a role refuses it: it reads messages or offsets, and a client acts on what is missing.
     /// Or it is a commit, which the next master would never get.
     pub(super) needs_role: bool,
-    /// Whether a node refuses it while it waits for the cluster's state, or checks less than the cluster.
+    /// Whether a node refuses it while it waits for the cluster's state, or has weaker security settings than the
+    /// cluster.
     pub(super) needs_cluster_state: bool,
     /// Whether nodes send it to one that waits for the state. Without users, that cannot tell them from clients.
     pub(super) is_between_nodes: bool,

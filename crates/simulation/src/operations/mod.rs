@@ -1,5 +1,5 @@
-//! A run with a [layout](crate::layout): users, replica groups, a further set and a second site. An administrator
-//! changes the cluster while it grows, suffers faults and changes sites, and every node has to follow.
+//! A run with a [layout](crate::layout): users, replica groups, an additional node set and a second site. An
+//! administrator changes the cluster while it grows, suffers faults and changes sites, and every node has to follow.
 
 pub(crate) mod access;
 pub(crate) mod administrator;
@@ -52,14 +52,14 @@ pub(crate) fn run(plan: Plan, fault: Option<&str>) {
     cluster.nodes.iter().for_each(Node::verify);
 }
 
-/// The further sets and the standbys join a cluster that has a past. Nobody gives them its users or settings.
+/// The additional node sets and the standbys join a cluster that has a past. Nobody gives them its users or settings.
 pub(crate) fn grow(cluster: &mut Cluster, access: &Access, administrator: &Administrator) {
     let plan = cluster.plan;
     until(|| access.revoke_on_any_master(cluster));
     let sets = plan.layout.sets_at(cluster.first_set.site);
-    let further_sets = &sets[1..];
-    for set in further_sets {
-        trace!("WORKLOAD a further set");
+    let additional_sets = &sets[1..];
+    for set in additional_sets {
+        trace!("WORKLOAD an additional node set");
         cluster.fill(*set);
     }
     if plan.layout.has_second_site {
@@ -70,7 +70,7 @@ pub(crate) fn grow(cluster: &mut Cluster, access: &Access, administrator: &Admin
     }
     access.start_nodes(cluster);
     cluster.settle();
-    for set in further_sets {
+    for set in additional_sets {
         administrator.set_up(cluster, *set);
     }
 }

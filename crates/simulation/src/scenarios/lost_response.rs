@@ -1,5 +1,6 @@
 //! After a take-over, the controllers of the first site stop without a response, and cannot be asked for their brokers
-//! again. The master of a further set needs no controller to acknowledge, so the second site has to know it by then.
+//! again. The master of an additional node set needs no controller to acknowledge, so the second site has to know it by
+//! then.
 
 use super::start_first_set;
 use crate::layout::Layout;

@@ -1,5 +1,5 @@
-//! A setting of the cluster makes a further set read-only, while its registrations are late. `Admin` returns once each
-//! broker has confirmed the change, and a producer that starts then must not get a writable route.
+//! A setting of the cluster makes an additional node set read-only, while its registrations are late. `Admin` returns
+//! once each broker has confirmed the change, and a producer that starts then must not get a writable route.
 
 use std::time::Duration;
 

@@ -255,7 +255,8 @@ impl ControllerApi {
         // comes first.
         let awaits_repair = !core.meta.is_master() && core.store.damage_counts().waiting > 0;
         let is_incomplete = core.store.is_archive_incomplete() || core.store.is_copying_afresh() || awaits_repair;
-        // One that checks less than its cluster cannot lead at all, but an election may need its position.
+        // A node that has weaker security settings than its cluster cannot lead at all, but an election may need its
+        // position.
         let is_kept_out = check_protected(self.node.runtime.core()).is_err();
         let can_write = core.writer.replicas.fitness.can_write() && !is_incomplete && !is_kept_out;
         let header = BrokerHeartbeatRequestHeader {

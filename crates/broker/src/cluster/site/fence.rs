@@ -1,5 +1,5 @@
 //! Tells the controllers of a former cluster that it has been taken over, as soon as each can be reached. Then it tells
-//! the brokers that they name, because the master of a further set of nodes outlives its controllers. Every node does
+//! the brokers that they name, because the master of an additional node set outlives its controllers. Every node does
 //! that by the cluster's state, so it does not depend on the one that has taken over.
 
 use std::collections::BTreeSet;

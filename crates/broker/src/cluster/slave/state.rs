@@ -14,7 +14,7 @@ pub(super) fn copies_users(node: &Node, api: &MasterApi) -> bool {
 
 /// Fetches these `changes` from the master, or without them all that differs.
 pub(super) async fn fetch_state(node: &Node, api: &MasterApi, mut changes: Option<Named>) -> Attempt {
-    if node.core.meta.config().is_further_group() || node.state.is_in_further_set() {
+    if node.core.meta.config().is_further_group() || node.state.is_in_additional_set() {
         return Ok(());
     }
     // Apache's broker has none to give.

@@ -1,6 +1,6 @@
 //! When a node of a cluster begins to lead and to serve clients: a new one once it has the state, and one that returns
-//! once it has fetched the state or has tried for a moment. Neither does while it [checks less](super::checks) than the
-//! cluster.
+//! once it has fetched the state or has tried for a moment. Neither does while it has [weaker security
+//! settings](super::checks) than the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl ClusterState {
                 joined.map_err(|cause| format!("this new set does not have the cluster's state yet: {cause}"))?;
             }
         }
-        if is_first && !self.is_in_further_set() {
+        if is_first && !self.is_in_additional_set() {
             self.create_administrator().await;
             self.fetched();
         }

@@ -60,7 +60,7 @@ impl ClusterState {
     /// authentication has no digest of users.
     pub(super) async fn copy(self: &Arc<Self>, source: &Source<'_>, digests: &OwnedCommand) -> Attempt {
         // The keeper has lost its record of this set, and so of what the set keeps. The set's master tells it again.
-        if self.is_in_further_set() && !is_member(digests) {
+        if self.is_in_additional_set() && !is_member(digests) {
             return Err("the keeper does not know this set".into());
         }
         if !self.has_users(digests.ext_field(USERS_DIGEST)).await? {

@@ -94,7 +94,7 @@ impl ClusterState {
         }
         let (address, digests) = found.ok_or("no link leads to the keeper")?;
         *self.source.lock() = Some(address.clone());
-        if self.core.is_master() && self.is_in_further_set() && !is_member(&digests) {
+        if self.core.is_master() && self.is_in_additional_set() && !is_member(&digests) {
             return self.join_or_report(client).await;
         }
         self.copy(&Source { client, address: &address, path: Path::Any }, &digests).await?;
@@ -109,7 +109,7 @@ impl ClusterState {
         if let Place::At(master) = self.master.place() {
             addresses.push(master.to_string());
         }
-        if self.is_in_further_set() || (self.is_new && self.has_to_join()) {
+        if self.is_in_additional_set() || (self.is_new && self.has_to_join()) {
             let named = self.named.lock().clone();
             groups.push(named.as_ref().map_or_else(|| self.keeper(), |named| named.group.clone()));
             addresses.extend(named.and_then(|named| named.address));
@@ -151,7 +151,7 @@ impl ClusterState {
         }
         let is_of_own_set = origin.group == self.own_group();
         match path {
-            Path::OwnMaster if is_of_own_set || !is_member => !self.is_in_further_set(),
+            Path::OwnMaster if is_of_own_set || !is_member => !self.is_in_additional_set(),
             Path::OwnMaster => self.accepts_other_set(origin, is_member),
             Path::Any if origin.cluster != self.cluster() => false,
             Path::Any if is_of_own_set => self.accepts_own_set(origin),
@@ -159,9 +159,10 @@ impl ClusterState {
         }
     }
 
-    /// Only a further set follows another set's master, and none from before the one that the controllers have named.
+    /// Only an additional node set follows another set's master, and none from before the one that the controllers have
+    /// named.
     fn accepts_other_set(&self, origin: &Origin, is_member: bool) -> bool {
-        let follows_keeper = self.may_be_in_further_set() && (is_member || self.is_in_further_set());
+        let follows_keeper = self.may_be_in_additional_set() && (is_member || self.is_in_additional_set());
         let named_epoch = self.named.lock().as_ref().map_or(0, |named| named.epoch);
         follows_keeper && origin.epoch >= named_epoch
     }
@@ -169,7 +170,7 @@ impl ClusterState {
     /// For a master of this node's own set that a search has found. A master that was replaced while it could not reach
     /// the controllers finds its successor here.
     fn accepts_own_set(&self, origin: &Origin) -> bool {
-        if self.is_in_further_set() {
+        if self.is_in_additional_set() {
             return false;
         }
         // A store that has copied nothing yet may turn out to be of another history, and then keeps its state.

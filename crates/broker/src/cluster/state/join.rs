@@ -1,5 +1,5 @@
-//! A further set begins to follow the keeper. A new one takes the cluster's state as it is. One whose data is from
-//! before 0.6.0 has its own, and first has the keeper record where that differs.
+//! An additional node set begins to follow the keeper. A new one takes the cluster's state as it is. One whose data is
+//! from before 0.6.0 has its own, and first has the keeper record where that differs.
 
 use std::sync::Arc;
 
@@ -20,11 +20,11 @@ use crate::cluster::calls::{Attempt, successful};
 use crate::fields::Fields;
 
 impl ClusterState {
-    /// Whether this node belongs to a further set that does not follow the keeper yet. Controllers without a broker of
-    /// their own name no keeper.
+    /// Whether this node belongs to an additional node set that does not follow the keeper yet. Controllers without a
+    /// broker of their own name no keeper.
     pub(super) fn has_to_join(&self) -> bool {
         let has_other_keeper = self.named.lock().as_ref().is_some_and(|named| named.group != self.own_group());
-        has_other_keeper && self.core.config().placement.founders > 0 && !self.is_in_further_set()
+        has_other_keeper && self.core.config().placement.founders > 0 && !self.is_in_additional_set()
     }
 
     /// To be held during a change that is made on this node, so that the keeper learns of it if the set joins.
@@ -36,7 +36,7 @@ impl ClusterState {
         };
         let held = self.joining.try_read().map_err(|_locked| joining())?;
         // It has joined since the change arrived.
-        if self.core.is_master() && self.is_in_further_set() {
+        if self.core.is_master() && self.is_in_additional_set() {
             return Err(joining());
         }
         Ok(held)

@@ -40,7 +40,7 @@ struct Difference {
 pub struct Members {
     /// The names of all replica groups that follow, and the keeper's.
     pub(super) groups: Vec<String>,
-    /// The name of its set, for each group of a further set.
+    /// The name of its set, for each group of an additional node set.
     sets: BTreeMap<String, String>,
     /// Also those of groups that do not follow, such as a set that has yet to join.
     pub(super) replicas: Vec<Member>,

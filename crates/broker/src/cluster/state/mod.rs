@@ -1,9 +1,9 @@
 //! The state of the cluster: users, policies, quotas, settings and take-overs.
 //!
 //! The master of one replica group, the keeper, changes it. That is the first group of the first set of nodes. Every
-//! other node fetches it from there, whether it is a slave, a standby or a node of a further set, and its replica
-//! groups share the copy. Nodes pass requests on to the keeper's master and never respond from their own copy, so
-//! that master's epoch orders all responses.
+//! other node fetches it from there, whether it is a slave, a standby or a node of an additional node set, and its
+//! replica groups share the copy. Nodes pass requests on to the keeper's master and never respond from their own copy,
+//! so that master's epoch orders all responses.
 
 mod admission;
 mod checks;
@@ -123,20 +123,21 @@ impl ClusterState {
         &self.core
     }
 
-    /// Whether this node belongs to a further set that follows the keeper.
-    pub(crate) fn is_in_further_set(&self) -> bool {
-        self.may_be_in_further_set() && cluster::with_record(&self.core, |it| it.sets.contains_key(&self.own_group()))
+    /// Whether this node belongs to an additional node set that follows the keeper.
+    pub(crate) fn is_in_additional_set(&self) -> bool {
+        self.may_be_in_additional_set()
+            && cluster::with_record(&self.core, |it| it.sets.contains_key(&self.own_group()))
     }
 
-    /// The store of a further set keeps the state itself once it runs alone, or with controllers of its own.
-    fn may_be_in_further_set(&self) -> bool {
+    /// The store of an additional node set keeps the state itself once it runs alone, or with controllers of its own.
+    fn may_be_in_additional_set(&self) -> bool {
         let config = self.core.config();
         config.replication.controller_mode && !config.placement.has_name_server
     }
 
     /// Whether changes are made here.
     pub(crate) fn is_keeper(&self) -> bool {
-        self.core.is_master() && !self.is_in_further_set()
+        self.core.is_master() && !self.is_in_additional_set()
     }
 
     /// Whether several masters pass a change on to this one, as tools send it to each.
@@ -164,7 +165,7 @@ impl ClusterState {
     }
 
     async fn keepers_address(&self) -> Option<String> {
-        if self.is_in_further_set() {
+        if self.is_in_additional_set() {
             return self.named.lock().as_ref()?.address.clone();
         }
         loop {
@@ -185,7 +186,7 @@ impl ClusterState {
 
     /// The name of the replica group that keeps the state.
     pub(crate) fn keeper(&self) -> String {
-        if self.is_in_further_set() { cluster::origin(&self.core).group } else { self.own_group() }
+        if self.is_in_additional_set() { cluster::origin(&self.core).group } else { self.own_group() }
     }
 
     /// Runs work whose cost grows with the number of users or quotas. It does not begin after the future was dropped,

@@ -13,7 +13,7 @@ pub(super) const USERS_DIGEST: &str = "digest";
 pub(super) const SHARED_DIGEST: &str = "sharedDigest";
 /// In a request, the first replica group of the node that asks.
 pub(super) const SET: &str = "set";
-/// In a response, whether that is a further set which follows the keeper.
+/// In a response, whether that is an additional node set which follows the keeper.
 pub(super) const IS_MEMBER: &str = "isMember";
 /// In the response to a comparison, whether the node has that state.
 pub(super) const IS_CURRENT: &str = "isCurrent";

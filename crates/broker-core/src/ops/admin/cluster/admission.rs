@@ -62,7 +62,7 @@ fn store(core: &Core, copy: &mut ClusterCopy, mut checks: Checks) {
     }
 }
 
-/// Refuses while this node checks less than its cluster.
+/// Refuses while this node has weaker security settings than its cluster.
 #[inline]
 pub fn check_protected(core: &Core) -> Result<(), Refusal> {
     if core.meta.cluster.node.lacks_checks.load(Ordering::Acquire) { Err(unprotected(core)) } else { Ok(()) }
@@ -82,7 +82,7 @@ fn unprotected(core: &Core) -> Refusal {
     Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
 }
 
-/// Refuses while this node checks less than its cluster, or waits for its state.
+/// Refuses while this node has weaker security settings than its cluster, or waits for its state.
 #[inline]
 pub fn check_admitted(core: &Core) -> Result<(), Refusal> {
     check_protected(core)?;

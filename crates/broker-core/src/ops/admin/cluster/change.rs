@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{replace_record, when_saved};
 use crate::context::Core;
 use crate::limits;
-use crate::meta::cluster::{ClusterRecord, ClusterSetting, FurtherSet, TakeOver};
+use crate::meta::cluster::{AdditionalSet, ClusterRecord, ClusterSetting, TakeOver};
 use crate::meta::journal::Key;
 use crate::meta::quotas::QuotaTable;
 use crate::ops::admin::refusal::invalid;
@@ -40,7 +40,7 @@ pub enum ClusterChange {
         /// The set whose version all get. Default: the cluster's.
         set: Option<String>,
     },
-    /// A further set follows the keeper from now on, or has other replica groups.
+    /// An additional node set follows the keeper from now on, or has other replica groups.
     Join {
         /// Their names. The first is that of the set.
         groups: Vec<String>,
@@ -141,6 +141,6 @@ fn join(core: &Core, record: &mut ClusterRecord, groups: Vec<String>, own: Optio
             }
         }
     }
-    record.sets.insert(name, FurtherSet { groups, quotas });
+    record.sets.insert(name, AdditionalSet { groups, quotas });
     Ok(())
 }

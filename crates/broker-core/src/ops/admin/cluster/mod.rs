@@ -25,7 +25,7 @@ pub use change::{ClusterChange, change};
 /// The state of the cluster without its users.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SharedState {
-    /// Settings, further sets and take-overs.
+    /// Settings, additional node sets and take-overs.
     pub record: ClusterRecord,
     /// The quotas that have a limit.
     pub quotas: QuotaTable,

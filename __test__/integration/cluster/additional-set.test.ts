@@ -18,7 +18,7 @@ const DECLARATION = {
   users: { shop: { password: keyOf('shop').secretKey, policies: [{ resource: '*', actions: ['Pub', 'Sub'] }] } }
 }
 
-it('a further set of nodes takes its share under load, through the addresses that clients have', async () => {
+it('an additional node set takes its share under load, through the addresses that clients have', async () => {
   await using first = await (await Site.plan(SECURED)).start()
   await first.admin.apply(DECLARATION)
   const client = { credentials: keyOf('shop'), pollNameServerInterval: 200 }
