@@ -37,8 +37,9 @@ export interface TopicSettings {
   /** Bits of `PermName`: 6 is read and write, 4 is read-only, 2 is write-only. @default 6 */
   readonly perm?: number
   /**
-   * Pins the queue list on the name servers, so that producers keep their mapping while a broker is down. Only those in
-   * `namesrvAddr` get it. If the broker has more, `onError` gets a `RouteError`.
+   * Stores a fixed list of the topic's queues on the name servers, so that producers keep each key in its queue while a
+   * broker is down. As with Apache's, a name server gives producers that list only if it has `orderMessageEnable=true`.
+   * Only the name servers in `namesrvAddr` get the list. If the broker has more, `onError` gets a `RouteError`.
    *
    * @default false
    */

@@ -6,7 +6,7 @@ export const AUTO_BATCH_OPTIONS = {
    * How concurrent sends share requests on Apache's broker. Without this option, those for one queue share one, and
    * none waits for others. With `true`, they also fill one queue at a time, and may linger under load. With an explicit
    * `false`, each has its own request.
-   * @default false
+   * @default not set
    */
   autoBatch: bool(false),
   /**
