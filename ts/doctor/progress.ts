@@ -165,12 +165,11 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   const old = after.queues.find(({ lite, oldestAgeMs = 0 }) => lite && oldestAgeMs > STUCK_MS)
   if (old !== undefined) {
     const list = `rocketmq-native lite ls -t ${asArgument(old.queue.topic)} -g ${asArgument(group)} --by-lag lists the lite topics that are behind`
-    return [
-      warning(
-        `${waiting}, the oldest for more than ${span(STUCK_MS)}${cause}`,
-        `${limit === undefined ? 'check that its consumers run' : raise}; ${list}`
-      )
-    ]
+    const ofConsumers = old.inflight.gt(0)
+      ? 'its consumers are at work, but may be slow, or have just resumed a lite topic after a long wait'
+      : 'check that its consumers run'
+    const remedy = limit === undefined ? ofConsumers : raise
+    return [warning(`${waiting}, the oldest for more than ${span(STUCK_MS)}${cause}`, `${remedy}; ${list}`)]
   }
   const offsets = new Map(before.queues.map(each => [each.queue.key, oldestWaitingOffset(each, after.reported)]))
   const standing = after.queues.filter(each =>

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { examineGroup } from '../../../ts/doctor/group.js'
 import type { GroupLimitSettings, MessageState } from '../../../ts/index.js'
 import { VirtualClock, startServer } from '../../../ts/index.js'
-import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
+import { EXPIRED, LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { startConsumer } from '../../support/checks/lite-consumers.js'
 import { numbers, setUp } from '../../support/checks/lite-topics.js'
 import { until } from '../../support/until.js'
@@ -95,6 +95,35 @@ describe('a virtual clock', () => {
   })
 })
 
+describe('a purge', () => {
+  for (const when of ['during its wait', 'during its call'] as const) {
+    it(`that removes a job ${when} does not leave the next job waiting`, async () => {
+      await using t = await setUpGroup()
+      const purge = () =>
+        t.admin.topics.purge(t.at.topic, { before: t.clock.now.getTime() + 1_000, includeWaiting: true })
+      const id = await t.job('a')
+      const calls: string[] = []
+      await using _ = await startConsumer({ ...t.options, onError: allow(EXPIRED) }, async ({ body }, context) => {
+        if (calls.length === 0) context.suspend(HOUR)
+        if (calls.length === 0 && when === 'during its call') await purge()
+        calls.push(String(body))
+      })
+      await until('it has had its call', () => calls.length === 1)
+      if (when === 'during its wait') {
+        await until('the broker has the wait', async () => (await t.reaches(id, 'waiting')).detail)
+        await purge()
+      }
+      await t.send('a', 'next')
+      await until('the next job has run', () => {
+        // The broker's upkeep follows this clock. All steps together are far less than the wait.
+        t.clock.advance(100)
+        return calls.length === 2
+      })
+      assert.deepEqual(calls, ['job', 'next'])
+    })
+  }
+})
+
 describe('the tools', () => {
   it('show the attempts, the failure and the next attempt of a lite job whose back-off the broker holds', async () => {
     await using t = await setUpGroup()
@@ -111,7 +140,9 @@ describe('the tools', () => {
     assert.match((await t.reaches(next, 'waiting')).detail!, /^lite topic a waits until /)
     t.clock.advance(HOUR)
     const running = await t.reaches(id, 'running')
+    const findings = await t.findings()
     isFinished = true
+    assert.match(findings, /its consumers are at work/)
     assert.deepEqual([running.attempts, running.failure?.message], [2, 'no good'])
     await t.reaches(next, 'done')
   })

@@ -3,7 +3,7 @@
 //! Every change goes through [`Batches::change`], which derives the count in flight and the order by due time from the
 //! batch itself. So no count can leak, and no step walks all batches while the clock moves forward.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,6 +131,8 @@ pub(crate) struct Batches {
     names_by_start: HashMap<i64, SmolStr>,
     /// The closed names, by the time at which their phase ends.
     due: BTreeSet<(i64, SmolStr)>,
+    /// The names that wait after a hand-back, by the start of their batch.
+    waiting: BTreeMap<i64, SmolStr>,
     in_flight: usize,
     /// The latest time by which a phase was found.
     latest_ms: i64,
@@ -162,6 +164,11 @@ impl Batches {
         self.get(name).is_some_and(|batch| batch.waits_until_ms().is_some())
     }
 
+    /// The waiting names whose batches begin before a position of the log.
+    pub(crate) fn waiting_before(&self, position: i64) -> impl Iterator<Item = &SmolStr> {
+        self.waiting.range(..position).map(|(_, name)| name)
+    }
+
     /// How many messages the members have.
     pub(crate) fn leased_messages(&self) -> usize {
         self.by_name.values().map(|batch| batch.leased().count()).sum()
@@ -177,7 +184,7 @@ impl Batches {
     pub(crate) fn remove(&mut self, name: &str) -> Option<Batch> {
         let (name, mut batch) = self.by_name.remove_entry(name)?;
         self.names_by_start.remove(&batch.start);
-        self.note_phase(&name, batch.phase, Phase::Over);
+        self.note_phase(&name, batch.start, batch.phase, Phase::Over);
         batch.phase = Phase::Over;
         Some(batch)
     }
@@ -201,9 +208,9 @@ impl Batches {
     pub(crate) fn change<T>(&mut self, name: &SmolStr, now_ms: i64, edit: impl FnOnce(&mut Batch) -> T) -> Option<T> {
         let batch = self.by_name.get_mut(name)?;
         let result = edit(batch);
-        let (before, after) = (batch.phase, batch.phase_at(now_ms));
+        let (start, before, after) = (batch.start, batch.phase, batch.phase_at(now_ms));
         batch.phase = after;
-        self.note_phase(name, before, after);
+        self.note_phase(name, start, before, after);
         self.latest_ms = self.latest_ms.max(now_ms);
         Some(result)
     }
@@ -222,7 +229,7 @@ impl Batches {
         names
     }
 
-    fn note_phase(&mut self, name: &SmolStr, before: Phase, after: Phase) {
+    fn note_phase(&mut self, name: &SmolStr, start: i64, before: Phase, after: Phase) {
         if before == after {
             return;
         }
@@ -233,6 +240,10 @@ impl Batches {
         if let Some(end_ms) = after.end_ms() {
             self.due.insert((end_ms, name.clone()));
         }
+        match after {
+            Phase::Waiting { .. } => self.waiting.insert(start, name.clone()),
+            Phase::Leased { .. } | Phase::Over => self.waiting.remove(&start),
+        };
     }
 }
 

@@ -14,6 +14,7 @@ use crate::error::store_error;
 use crate::event::BrokerEvent;
 use crate::group::gaps::Gap;
 use crate::lite::state::{Parent, State};
+use crate::lite::topic::Span;
 use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
@@ -46,6 +47,7 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
             core.writer.lite.serve(|state| drop_silent_members(&core, state))?;
             members_checked_at = now;
         }
+        end_waits_of_removed_messages(&core)?;
         let pause = core.writer.lite.serve(|state| open_due(&core, state))?;
         core.waiters.wake_called(&mut Vec::new());
         Ok(log(&core).map(|_| pause)?)
@@ -64,6 +66,38 @@ fn open_due(core: &Core, State { parents, called, .. }: &mut State) -> Duration 
         group.reopen_due(core.clock.now_ms(), called);
     }
     pause.max(SHORTEST_ROUND)
+}
+
+/// A wait belongs to its message. Once a purge or retention has removed that, it must not hold up the later ones.
+fn end_waits_of_removed_messages(core: &Core) -> Result<(), Refusal> {
+    let lite = &core.writer.lite;
+    for parent in parents(core) {
+        let readable_from = core.store.readable_from(&parent);
+        for (group, name, span) in lite.view(|state| waits_before(state, &parent, readable_from)) {
+            let first_readable = lite.reader(&parent, &name, span).min_offset()?;
+            lite.serve(|state| {
+                let (parent, called) = state.parent(&parent);
+                let Some((of_group, topic)) = parent.groups.get(&group).zip(parent.topics.get(&*name)) else { return };
+                // The message that waits may be a later one of its batch, which is still there.
+                let offset = topic.start(of_group.number);
+                if offset < first_readable && of_group.batches.is_waiting(&name) {
+                    parent.seek(&group, &name, offset, called);
+                }
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// The group, name and span of each waiting batch that begins before a position of the log.
+fn waits_before(state: &State, parent: &str, position: i64) -> Vec<(SmolStr, SmolStr, Span)> {
+    let mut waits = Vec::new();
+    for (group, of_group) in state.parents.get(parent).into_iter().flat_map(|parent| &parent.groups) {
+        for name in of_group.batches.waiting_before(position) {
+            waits.extend(state.span(parent, name).map(|span| (group.clone(), name.clone(), span)));
+        }
+    }
+    waits
 }
 
 /// Appends the offsets that have changed.
