@@ -5,9 +5,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { LiteTopicListener, RPCHook, Server } from '../../../ts/index.js'
 import { VirtualClock, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
+import { LISTENER_FAILURE, OUTAGE, allow } from '../../support/background-errors.js'
 import { startConsumer } from '../../support/checks/lite-consumers.js'
 import { numbers, setUp, take } from '../../support/checks/lite-topics.js'
+import { startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
 import { LiteWorker } from '../helpers/lite-worker.js'
 import { WITHOUT_TURNS } from '../helpers/without-turns.js'
@@ -221,6 +222,40 @@ describe('fairness between lite topics', () => {
     const startsBefore = starts.length
     await until('its job has started', () => starts.includes('newcomer'))
     assert.ok(starts.indexOf('newcomer') - startsBefore < 1_000)
+  })
+
+  it('ends the turn of a tenant that keeps suspending itself for no time, although workers are free', async () => {
+    await using t = await setUp(server)
+    await t.send('a', 'job')
+    const rpcHook = new Requests()
+    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), rpcHook }
+    await using _ = await startConsumer(options, async (_message, context) => {
+      await pause(20)
+      context.suspend(0)
+    })
+    await until('it is handed back', () => rpcHook.handBacks > 0)
+  })
+
+  it('repeats a hand-back that a reset has lost, so that the suspension uses no attempt', async () => {
+    await using linked = await startBehindLink({})
+    await using t = await setUp(linked.direct)
+    await t.send('a', 'job')
+    const attempts: number[] = []
+    let resets = 0
+    linked.onBrokerConnection(connection => {
+      connection.up.onBytes = bytes => {
+        if (bytes.includes('handsBack') && resets++ === 0) connection.reset()
+        else connection.up.pass(bytes)
+      }
+    })
+    const consumerGroup = await t.group(WILDCARD)
+    const options = { ...t.at, namesrvAddr: linked.nameServerAddress, consumerGroup, onError: allow(OUTAGE) }
+    await using _ = await startConsumer({ ...options, invisibleTimeMs: 5_000 }, ({ reconsumeTimes }, context) => {
+      if (attempts.push(reconsumeTimes) === 1) context.suspend(1_001)
+    })
+    await until('it has run again', () => attempts.length === 2)
+    assert.ok(resets > 0)
+    assert.deepEqual(attempts, [0, 0])
   })
 
   it('keeps the back-off of a job that fails after its lite topic was given up', async () => {

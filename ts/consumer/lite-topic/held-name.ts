@@ -6,6 +6,8 @@ import { OVERRUN_MS } from './turn-size.js'
 
 /** For how long a lite topic may wait in the member during one turn, in all. Longer waits are the broker's. */
 const MAX_OWN_WAIT_MS = 1_000
+/** For how long a turn with waits may last, with its calls. Waits of 0 ms would otherwise never end it. */
+const MAX_TURN_MS = 2 * MAX_OWN_WAIT_MS
 /** The longest invisible time that the broker takes: three days. A longer back-off is cut to it. */
 const MAX_BROKER_WAIT_MS = 3 * 24 * 3_600_000
 
@@ -41,6 +43,11 @@ export class HeldName extends PoppedMessages {
   /** Whether its remaining messages should go back to the broker, so that other lite topics get the worker. */
   get hasOverrun(): boolean {
     return this.#canHandBack && this.spentMs > OVERRUN_MS
+  }
+
+  /** Whether the turn may go on after a wait in the member. */
+  get mayResume(): boolean {
+    return this.spentMs <= MAX_TURN_MS
   }
 
   /** Adds the `wanted` messages of a batch. */

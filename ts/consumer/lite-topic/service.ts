@@ -164,13 +164,14 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   }
 
   /**
-   * A lite topic that finds no free worker after its wait goes to the end of the broker's round. Waiting here, enough
-   * of them would keep the member from fetching any other.
+   * A lite topic that finds no free worker after its wait, or has used up its turn, goes to the end of the broker's
+   * round. Staying here, enough of them would keep the member from fetching any other.
    */
   protected override resume(serialQueue: SerialQueue): void {
     const held = serialQueue.processQueue as HeldName
     const hasWaited = serialQueue.pause !== undefined && !this.isDoomed(serialQueue.peek(1)[0]!)
-    if (!hasWaited || !held.canHandBack || held.dropped || this.capacity > 0) return super.resume(serialQueue)
+    const keepsTurn = this.capacity > 0 && held.mayResume
+    if (!hasWaited || !held.canHandBack || held.dropped || keepsTurn) return super.resume(serialQueue)
     this.turnSize.recordWait(held.finished, held.spentMs)
     this.drop(serialQueue.id!)
   }

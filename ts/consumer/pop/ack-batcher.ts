@@ -1,6 +1,5 @@
-import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
-import { asRocketMQError } from '../../errors.js'
-import { coalesced, pause, timers } from '../../timers.js'
+import { coalesced } from '../../timers.js'
+import { repeatWhileUnavailable } from './repeat.js'
 import type { Checkpoint, Settling } from './transport.js'
 
 /** Bounds the size of a request. */
@@ -44,7 +43,9 @@ export class AckBatcher {
 
   /** Makes the requests in this tick, so that they share a write with any other request of it. */
   send(): void {
-    for (const batch of this.#batches.splice(0)) batch.settle(this.#request(batch))
+    for (const { brokerName, offsets, settle } of this.#batches.splice(0)) {
+      settle(repeatWhileUnavailable(this.#retryForMs, () => this.#requests.ack(brokerName, offsets)))
+    }
   }
 
   #openBatch(brokerName: string): Batch {
@@ -55,19 +56,5 @@ export class AckBatcher {
     this.#batches.push(batch)
     this.#sendSoon()
     return batch
-  }
-
-  async #request({ brokerName, offsets }: Batch): Promise<Checkpoint[]> {
-    let deadlineMs: number | undefined
-    for (;;) {
-      try {
-        return await this.#requests.ack(brokerName, offsets)
-      } catch (error) {
-        // Finding out that a connection is dead takes a whole timeout, and a new one may work at once.
-        deadlineMs ??= timers.now() + this.#retryForMs
-        if (!asRocketMQError(error).retryable || timers.now() + RETRY_INTERVAL_MS >= deadlineMs) throw error
-        await pause(RETRY_INTERVAL_MS)
-      }
-    }
   }
 }

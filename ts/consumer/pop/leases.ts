@@ -4,6 +4,7 @@ import { ClientStateError, InvalidArgumentError, firstOf, toError } from '../../
 import type { MessageExt } from '../../message/message-ext.js'
 import { pause, timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
+import { repeatWhileUnavailable } from './repeat.js'
 import type { Change } from './requests.js'
 import type { Checkpoint, Settling } from './transport.js'
 
@@ -64,6 +65,7 @@ export class Leases {
   finished = Promise.resolve()
   readonly #requests: Settling
   readonly #acks: AckBatcher
+  readonly #retryForMs: number
   readonly #report: ErrorReporter
   readonly #held = new Map<MessageExt, Lease>()
   readonly #handedOut = new WeakMap<MessageExt, Lease>()
@@ -71,10 +73,14 @@ export class Leases {
   /** Acknowledgements share the promise of their batch, which needs only one handler. */
   #lastAck: Promise<unknown> | undefined
 
-  /** @param sendSoon see {@link AckBatcher}; it has to lead to {@link sendAcks} */
-  constructor(requests: Settling, ackRetryMs: number, report: ErrorReporter, sendSoon?: () => void) {
+  /**
+   * @param retryForMs for how long an acknowledgement or a hand-back is repeated while its broker is unavailable
+   * @param sendSoon see {@link AckBatcher}; it has to lead to {@link sendAcks}
+   */
+  constructor(requests: Settling, retryForMs: number, report: ErrorReporter, sendSoon?: () => void) {
     this.#requests = requests
-    this.#acks = new AckBatcher(requests, ackRetryMs, sendSoon)
+    this.#acks = new AckBatcher(requests, retryForMs, sendSoon)
+    this.#retryForMs = retryForMs
     this.#report = report
   }
 
@@ -248,7 +254,10 @@ export class Leases {
       // The broker would accept the change, and deliver the message once more than it already does.
       checkOpen(message, lease)
       const sentMs = timers.now()
-      lease.checkpoint = await this.#requests.changeInvisibleTime(lease.checkpoint, lease.offset, change)
+      const request = (): Promise<Checkpoint> =>
+        this.#requests.changeInvisibleTime(lease.checkpoint, lease.offset, change)
+      // The broker ignores a second hand-back. Any other change that it got twice could deliver the message twice.
+      lease.checkpoint = await (change.handsBack ? repeatWhileUnavailable(this.#retryForMs, request) : request())
       lease.sinceMs = timers.now()
       lease.expiresAtMs = sentMs + change.invisibleTimeMs
     })()
