@@ -86,5 +86,13 @@ describe('a schedule with a lite topic', () => {
       admin.schedules.set(nameOn.get('broker-a')!, settingsFor(nameOn.get('broker-b')!)),
       /fires on broker broker-a, but lite topic \d+ of Tenants is only on broker-b; delete/
     )
+    await admin.topics.create('Others', LITE_PARENT)
+    for (const name of numbers(12)) {
+      const message = { topic: 'Others', liteTopic: name, body: 'job' }
+      const { brokerName } = (await producer.send(message)).messageQueue
+      const firesOn = (await admin.schedules.get(name))!.brokerName
+      const changed = admin.schedules.set(name, { ...settingsFor(name), message })
+      await (firesOn === brokerName ? changed : assert.rejects(changed, /of Others is only on/))
+    }
   })
 })

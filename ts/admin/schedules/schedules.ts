@@ -88,7 +88,8 @@ export class ScheduleAdmin {
     const existing = entries.find(isFiring) ?? entries[0]
     // A lite topic moves when a broker is added or away. That must not fail the call that every process makes at its
     // start.
-    const isSameLiteTopic = existing !== undefined && decodeMessage(existing.body).liteTopic === liteTopic
+    const before = existing && decodeMessage(existing.body)
+    const isSameLiteTopic = before?.topic === topic && before.liteTopic === liteTopic
     const having = route && brokersHaving(topic, isSameLiteTopic ? undefined : liteTopic, route)
     const destination = liteTopic === undefined ? `topic ${topic}` : `lite topic ${liteTopic} of ${topic}`
     let firesOn = existing?.info.brokerName
