@@ -272,12 +272,24 @@ describe('the gRPC of a proxy', () => {
     assert.deepEqual(scene.grpc.acked, ['any handle job'])
   })
 
-  it('is given up on for one call, although it responds to others', async () => {
+  it('is not taken for missing when the proxy is frozen at the start', async () => {
+    await using scene = await scripted('frozen')
+    scene.proxy.frozenConnections = 2
+    scene.grpc.onReceive = ({ respond }) => (scene.grpc.acked.length > 0 ? undefined : respond(delivery(['job'])))
+    const options = { mqClientApiTimeout: 1_000, pullTimeDelayMillsWhenException: 10, onError: allow(OUTAGE) }
+    await using consumer = await startWorker(scene.proxy, { topic: 'frozen', ...options })
+    await until('the job runs', () => consumer.received.length > 0, { timeoutMs: 60_000 })
+  })
+
+  it('is given up on for one call, although its responses to others arrive in parts', async () => {
     await using scene = await scripted('stuck', 'lively')
     let receives = 0
-    scene.grpc.onReceive = ({ topic, respond }) => {
-      if (topic === 'lively') setTimeout(respond, 100, delivery([]))
-      else if (++receives === 2) respond(delivery(['job']))
+    scene.grpc.onReceive = ({ topic, respond, begin }) => {
+      if (topic !== 'lively') return ++receives === 2 ? respond(delivery(['job'])) : undefined
+      setTimeout(() => {
+        begin(delivery([]).subarray(0, 3))
+        setTimeout(respond, 5, delivery([]).subarray(3))
+      }, 100)
     }
     const options = { mqClientApiTimeout: 1_000, pullTimeDelayMillsWhenException: 10, onError: allow(OUTAGE) }
     await using consumer = await startWorker(scene.proxy, { topic: 'stuck', ...options })

@@ -41,6 +41,8 @@ export interface Receive {
   readonly topic: string
   readonly batchSize: number
   respond(bytes: Buffer): void
+  /** Sends the first bytes of the response. */
+  begin(bytes: Buffer): void
 }
 
 export class FakeGrpc {
@@ -86,7 +88,9 @@ export class FakeGrpc {
       if (method === 'Telemetry') return void stream.write(framed(encode([OK, SETTINGS])))
       if (method === 'ReceiveMessage') {
         const topic = request.message(2).message(1).text(2)
-        return this.onReceive({ topic, batchSize: request.number(4), respond: bytes => void stream.end(bytes) })
+        const respond = (bytes: Buffer): void => void stream.end(bytes)
+        const begin = (bytes: Buffer): void => void stream.write(bytes)
+        return this.onReceive({ topic, batchSize: request.number(4), respond, begin })
       }
       if (method === 'AckMessage') this.acked.push(...request.all(3).map(entry => new Decoded(entry).text(2)))
       stream.end(framed(encode([OK, [2, 'a new handle']])))

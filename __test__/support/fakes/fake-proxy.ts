@@ -35,6 +35,8 @@ export class FakeProxy {
   grpcAddress: string
   /** So many further gRPC connections are closed at once. */
   droppedConnections = 0
+  /** So many further gRPC connections get no response. */
+  frozenConnections = 0
   readonly #server: Server
   readonly #front = createServer(socket => this.#accept(socket))
   readonly #sockets = new Set<Socket>()
@@ -80,6 +82,7 @@ export class FakeProxy {
     socket.setNoDelay(true).once('data', first => {
       const isGrpc = first.toString('latin1', 0, 3) === 'PRI'
       if (isGrpc && this.droppedConnections-- > 0) return void socket.destroy()
+      if (isGrpc && this.frozenConnections-- > 0) return
       const inner = connect(portOf(isGrpc ? this.grpcAddress : this.#remoting.address), '127.0.0.1')
       inner.setNoDelay(true).on('error', () => socket.destroy())
       socket.on('close', () => inner.destroy())

@@ -39,8 +39,8 @@ export class Connection {
   #stage: 'connecting' | 'connected' | 'open' = 'connecting'
   readonly #socket: Socket
   #lastDataMs = timers.now()
-  /** When a part of a message last arrived whose rest was still on its way. Other responses may be behind it. */
-  #lastBusyMs = 0
+  /** For how long messages have been arriving in parts, in all. Other responses may have waited behind them. */
+  #busyMs = 0
   #failure: Error | undefined
 
   /** @param socket a socket to that address that is still connecting */
@@ -89,10 +89,11 @@ export class Connection {
       stream.on('trailers', received => (metadata = received))
       stream.on('error', (error: Error) => (cause = error))
       stream.on('data', (chunk: Buffer) => {
-        this.#lastDataMs = timers.now()
+        const nowMs = timers.now()
+        if (reader.isWithinMessage) this.#busyMs += nowMs - this.#lastDataMs
+        this.#lastDataMs = nowMs
         try {
           reader.add(chunk)
-          if (reader.isWithinMessage) this.#lastBusyMs = this.#lastDataMs
         } catch (error) {
           reject(toError(error))
           stream.close(constants.NGHTTP2_CANCEL)
@@ -120,12 +121,13 @@ export class Connection {
    */
   within<T>(timeoutMs: number, call: Call, response: Promise<T>): Promise<T> {
     const startMs = timers.now()
+    const busyBeforeMs = this.#busyMs
     const address = this.#address
     let timer: NodeJS.Timeout | undefined
     const timedOut = new Promise<never>((_, reject) => {
       const check = (): void => {
         if (timer === undefined) return
-        const endMs = Math.min(Math.max(startMs, this.#lastBusyMs) + timeoutMs, startMs + DEADLINE_MS + timeoutMs)
+        const endMs = startMs + timeoutMs + Math.min(this.#busyMs - busyBeforeMs, DEADLINE_MS)
         if (endMs > timers.now()) return wait(endMs - timers.now())
         const error = new TimeoutError(`the proxy ${address} did not respond within ${timeoutMs} ms`, timeoutMs, {
           address

@@ -1,5 +1,5 @@
 /** POP over gRPC, which is the only way in which Apache's proxy serves it. Only a client behind a proxy loads this. */
-import { ConfigError, NotSupportedError, ProtocolError } from '../../errors.js'
+import { ConfigError, NotSupportedError, ProtocolError, TimeoutError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { pause, pauseInBackground } from '../../timers.js'
 import type { Change, PopRequest, PopResponse } from './requests.js'
@@ -104,7 +104,7 @@ export class ProxyRequests {
     try {
       return await this.#session.settings()
     } catch (cause) {
-      if (!this.#session.isMute) throw cause
+      if (!this.#session.isMute || cause instanceof TimeoutError) throw cause
       if (!isSecondTry) return pause(SECOND_TRY_MS).then(() => this.#settings(true))
       throw new NotSupportedError(
         `${this.#session.address} is Apache's proxy, which serves POP only over gRPC, and this port does not speak ` +
