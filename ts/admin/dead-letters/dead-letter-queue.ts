@@ -7,6 +7,7 @@ import { MessageQueue } from '../../message/message-queue.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
+import { QueueMaster, throughFailover } from '../requests/failover.js'
 import { readQueue } from '../requests/read-queue.js'
 import { ReplayLog } from './replay-log.js'
 import { type AdminCallOptions, type AdminRequests, unlessRefused } from '../requests/requests.js'
@@ -47,7 +48,7 @@ export async function deadLetterQueuesOf(
  */
 export class DeadLetterQueue {
   readonly #requests: AdminRequests
-  readonly #address: string
+  readonly #master: QueueMaster
   readonly #queue: MessageQueue
   readonly #log: ReplayLog
   #min = 0
@@ -58,11 +59,11 @@ export class DeadLetterQueue {
   #hasUnsavedChanges = false
   #savedAtMs = timers.now()
 
-  private constructor(requests: AdminRequests, address: string, queue: MessageQueue) {
+  private constructor(requests: AdminRequests, queue: MessageQueue) {
     this.#requests = requests
-    this.#address = address
+    this.#master = new QueueMaster(requests, queue)
     this.#queue = queue
-    this.#log = new ReplayLog(requests, address, queue)
+    this.#log = new ReplayLog(requests, this.#master, queue)
   }
 
   /** @param options with `offsetsOnly`, the progress is not read and every dead letter counts as pending */
@@ -72,14 +73,17 @@ export class DeadLetterQueue {
     options: AdminCallOptions & { readonly offsetsOnly?: boolean | undefined }
   ): Promise<DeadLetterQueue> {
     const { brokerApi } = requests.instance
-    const address = await requests.masterAddress(queue, options)
+    const loaded = new DeadLetterQueue(requests, queue)
     const limits = requests.limits(options)
-    const [min, max, next = Long.ZERO] = await Promise.all([
-      brokerApi.minOffset(address, queue, limits),
-      brokerApi.maxOffset(address, queue, limits),
-      options.offsetsOnly ? undefined : brokerApi.queryConsumerOffset(address, TOOLS_GROUP, queue, limits)
-    ])
-    const loaded = new DeadLetterQueue(requests, address, queue)
+    const [min, max, next = Long.ZERO] = await loaded.#master.call(
+      address =>
+        Promise.all([
+          brokerApi.minOffset(address, queue, limits),
+          brokerApi.maxOffset(address, queue, limits),
+          options.offsetsOnly ? undefined : brokerApi.queryConsumerOffset(address, TOOLS_GROUP, queue, limits)
+        ]),
+      options
+    )
     loaded.#min = min.toNumber()
     loaded.#max = max.toNumber()
     // An offset beyond the end is left over from a dead-letter topic that was deleted.
@@ -123,7 +127,9 @@ export class DeadLetterQueue {
     this.#next = offset + 1
     while (this.#replayed.delete(this.#next)) this.#next++
     const [next, limits] = [Long.fromNumber(this.#next), this.#requests.limits({})]
-    await this.#requests.instance.brokerApi.updateConsumerOffset(this.#address, TOOLS_GROUP, this.#queue, next, limits)
+    const commit = (address: string): Promise<unknown> =>
+      this.#requests.instance.brokerApi.updateConsumerOffset(address, TOOLS_GROUP, this.#queue, next, limits)
+    await throughFailover(() => this.#master.call(commit))
   }
 
   /** Makes sure that {@link markReplayed} can record these dead letters. */
@@ -147,7 +153,7 @@ export class DeadLetterQueue {
   }
 
   async save(): Promise<void> {
-    if (this.#hasUnsavedChanges && this.#replayed.size > 0) await this.#log.write(this.#replayed)
+    if (this.#hasUnsavedChanges && this.#replayed.size > 0) await throughFailover(() => this.#log.write(this.#replayed))
     this.#hasUnsavedChanges = false
     this.#savedAtMs = timers.now()
   }

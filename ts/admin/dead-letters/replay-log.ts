@@ -15,6 +15,7 @@ import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC } from '../../message/topics.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
+import type { QueueMaster } from '../requests/failover.js'
 import { readMessage } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { ResponseBody } from '../requests/response-body.js'
@@ -27,15 +28,15 @@ const POLL_MS = 20
 /** The replay log of one dead-letter queue. Write to it only while holding the queue's replay lock. */
 export class ReplayLog {
   readonly #requests: AdminRequests
-  readonly #address: string
+  readonly #master: QueueMaster
   readonly #letters: MessageQueue
   readonly #queue: MessageQueue
   #exists = false
 
-  /** @param address the master of `letters` */
-  constructor(requests: AdminRequests, address: string, letters: MessageQueue) {
+  /** @param master that of `letters` */
+  constructor(requests: AdminRequests, master: QueueMaster, letters: MessageQueue) {
     this.#requests = requests
-    this.#address = address
+    this.#master = master
     this.#letters = letters
     const topic = REPLAY_LOG_PREFIX + letters.topic.slice(DEAD_LETTER_PREFIX.length)
     this.#queue = new MessageQueue(topic, letters.brokerName, letters.queueId)
@@ -70,7 +71,9 @@ export class ReplayLog {
       topicSysFlag: 0,
       order: false
     }
-    await this.#requests.invoke(this.#address, RequestCode.UPDATE_AND_CREATE_TOPIC, { fields }, {})
+    await this.#master.call(address =>
+      this.#requests.invoke(address, RequestCode.UPDATE_AND_CREATE_TOPIC, { fields }, {})
+    )
     await this.#until('has no route', () => this.#hasRoute({}))
   }
 
@@ -101,7 +104,11 @@ export class ReplayLog {
   }
 
   #end(options: AdminCallOptions): Promise<Long> {
-    return this.#requests.instance.brokerApi.maxOffset(this.#address, this.#queue, this.#requests.limits(options))
+    const { brokerApi } = this.#requests.instance
+    return this.#master.call(
+      address => brokerApi.maxOffset(address, this.#queue, this.#requests.limits(options)),
+      options
+    )
   }
 
   #letterAt(offset: number, options: AdminCallOptions): Promise<MessageExt | undefined> {

@@ -92,7 +92,7 @@ class Replay {
     const [requests, options] = [this.#requests, this.#options]
     const given = letters?.filter(letter => queueOf(letter.withTopic(letter.storedTopic)).key === queue.key)
     if (given?.length === 0) return
-    await using lock = await lockForReplay(requests, await requests.masterAddress(queue, options), queue)
+    await using lock = await lockForReplay(requests, queue, options)
     const hold = (): Promise<void> => abortable('replaying dead letters', lock.hold(), options.signal)
     const stored = await DeadLetterQueue.load(requests, queue, options)
     const isWanted = (letter: MessageExt): boolean => all || stored.isPending(letter.queueOffsetNumber)

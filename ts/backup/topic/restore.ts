@@ -4,10 +4,10 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Admin } from '../../admin/admin.js'
+import { isOfFailover } from '../../admin/requests/failover.js'
 import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
-import { BrokerError, ConnectionError, RouteError, TimeoutError, hasCause, toError } from '../../errors.js'
+import { toError } from '../../errors.js'
 import { counted } from '../../format.js'
-import { ResponseCode } from '../../remoting/request-code.js'
 import { pause, timers } from '../../timers.js'
 import { LockLapsed, RestoreLock } from './lock.js'
 import { PresentMessages } from './present.js'
@@ -74,7 +74,8 @@ class TopicRestore {
       try {
         return await this.#attempt()
       } catch (error) {
-        if (!this.#hasBegun || !mayPass(error)) throw error
+        const isTemporary = error instanceof LockLapsed || isOfFailover(error)
+        if (!this.#hasBegun || !isTemporary) throw error
         if (storedAtFailure !== this.written.stored) {
           storedAtFailure = this.written.stored
           deadlineMs = timers.now() + MAX_BROKER_WAIT_MS
@@ -128,12 +129,4 @@ class TopicRestore {
     await present.load(target.read(ranges, () => this.progress.update(++done, total)))
     return present
   }
-}
-
-/** Whether a restart or a failover of a broker explains the error. */
-function mayPass(error: unknown): boolean {
-  if (error instanceof RouteError) return error.reason !== 'notFound'
-  if (error instanceof BrokerError)
-    return hasCause(error, 'notMaster') || error.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
-  return error instanceof LockLapsed || error instanceof ConnectionError || error instanceof TimeoutError
 }
