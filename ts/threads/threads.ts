@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { Piscina } from 'piscina'
 import type { CallContext } from '../consumer/listener/call-signals.js'
-import { offTheClock } from '../consumer/listener/call-signals.js'
+import { offTheClock, timeoutSignalIn } from '../consumer/listener/call-signals.js'
 import { consumerOf } from '../consumer/listener/consumer-lookup.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
@@ -82,7 +82,8 @@ export function threadHandler(
   }
 
   return async (message, context = {}) => {
-    const { signal = neverAborted, timeoutSignal = null } = context as Partial<CallContext>
+    const { signal = neverAborted } = context as Partial<CallContext>
+    const timeoutSignal = timeoutSignalIn(context) ?? null
     const { gate, drained } = consumerOf(signal) ?? {}
     drained?.throwIfAborted()
     let pool = pools.get(signal)

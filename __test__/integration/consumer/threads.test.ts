@@ -13,6 +13,7 @@ import type { PushConsumerOptions, Server } from '../../../ts/index.js'
 import { Admin, ConsumeTimeoutError, PushConsumer, defineTopic, startServer } from '../../../ts/index.js'
 import { viewRecords } from '../../../ts/message/message-ext.js'
 import { threadHandler } from '../../../ts/threads/threads.js'
+import { allow } from '../../support/background-errors.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { range, recordsAt } from '../../support/fakes/records.js'
 import { until } from '../../support/until.js'
@@ -38,6 +39,9 @@ export default async function (message) {
 }
 export async function spin(message) {
   await report(message)
+  for (;;);
+}
+export function loop() {
   for (;;);
 }
 export function fail() {
@@ -130,6 +134,28 @@ describe('a thread handler', () => {
       [ConsumeTimeoutError]
     )
   })
+
+  for (const [how, copy] of [
+    ['spread', (context: object) => ({ ...context })],
+    ['derived', (context: object) => Object.create(context) as object]
+  ] as const) {
+    it(`is terminated at its timeout although a wrapper has ${how} its context`, async () => {
+      await using producer = await startProducer(server)
+      await producer.send({ topic: how, body: 'x' })
+      const handler = threadHandler(module, { threads: 1, export: 'loop' })
+      let hasEnded = false
+      await using _ = await TestConsumer.start(server, {
+        topic: how,
+        consumeTimeoutMs: 1_000,
+        retry: { attempts: 1 },
+        awaitTerminationMillisWhenShutdown: 1_000,
+        onError: allow(/ConsumeTimeoutError/),
+        listener: async ([message], context) =>
+          void (await handler(message!, copy(context)).finally(() => (hasEnded = true)))
+      })
+      await until('the call has ended', () => hasEnded)
+    })
+  }
 
   it('does not time out while it waits for a thread', async () => {
     await using producer = await startProducer(server)

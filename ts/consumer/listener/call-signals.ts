@@ -10,6 +10,16 @@ export interface CallContext {
 
 const NEVER: AbortSignal = new AbortController().signal
 
+/**
+ * Under this key a context has itself. A wrapper may pass on a copy such as `{ ...context }`, which gets this field but
+ * not the getter of `timeoutSignal`. An own getter would cost more than a short call.
+ */
+const ORIGINAL = Symbol('original context')
+
+interface WithOriginal {
+  [ORIGINAL]?: CallContext
+}
+
 /** The part that the contexts of concurrent and orderly calls share. */
 export class ListenerContext {
   /** The queue the messages are from. */
@@ -20,20 +30,27 @@ export class ListenerContext {
   constructor(messageQueue: MessageQueue, signal = NEVER) {
     this.messageQueue = messageQueue
     this.signal = signal
+    ;(this as WithOriginal)[ORIGINAL] = this as unknown as CallContext
   }
 }
 
 const timeouts = new WeakMap<CallContext, AbortController>()
 /**
- * The key is the `timeoutSignal`, because a thread handler may get a copy of the context. While a wait is open, `ms`
+ * The key is the `timeoutSignal`, because a thread handler may get an object with only the signals. While a wait is open, `ms`
  * lacks the current time.
  */
 const waits = new WeakMap<AbortSignal, { open: number; ms: number }>()
 
 /** The controller of a call's `timeoutSignal`. It is made on demand, because it costs more than a short call. */
 export function timeoutOf(context: CallContext): AbortController {
-  if (!timeouts.has(context)) timeouts.set(context, new AbortController())
-  return timeouts.get(context)!
+  const original = (context as WithOriginal)[ORIGINAL] ?? context
+  if (!timeouts.has(original)) timeouts.set(original, new AbortController())
+  return timeouts.get(original)!
+}
+
+/** The `timeoutSignal` of a context, or of the context from which this object was copied. */
+export function timeoutSignalIn(context: Partial<CallContext>): AbortSignal | undefined {
+  return context.timeoutSignal ?? (context as WithOriginal)[ORIGINAL]?.timeoutSignal
 }
 
 /** Stops the clock of a call while its job waits to run. */
