@@ -220,7 +220,7 @@ describe('rocketmq-native consume --post', () => {
     await admin.start()
     await until('it is retried', () => endpoint.calls.length > 1)
     const findings = JSON.stringify(await examineGroup(admin, 'Broken', 'Broken', 0))
-    assert.match(findings, /every delivery to group Broken failed.*responded with 500/)
+    assert.match(findings, /every delivery to group Broken failed.*responded with status 500/)
   })
 
   it('retries with the same id on one connection, follows no redirect, and ends in a dead letter', async () => {
@@ -228,8 +228,8 @@ describe('rocketmq-native consume --post', () => {
     const { msgId } = await send('Moved')
     await using command = new Cli(words('Moved', endpoint.url, '--post-attempts 2 --post-backoff 10ms'), env())
     const letters = await deadLetters('Moved')
-    assert.match(letters, /responded with 307/)
-    assert.match(command.stderr, /^warning: .*responded with 307.*attempt=1/m)
+    assert.match(letters, /responded with status 307/)
+    assert.match(command.stderr, /^warning: .*responded with status 307.*attempt=1/m)
     assert.doesNotMatch(letters + command.stderr, /hidden|whsec_/)
     assert.deepEqual(
       endpoint.calls.map(({ url, headers }) => [url, headers['webhook-id'], headers['rocketmq-attempt']]),
@@ -242,7 +242,7 @@ describe('rocketmq-native consume --post', () => {
     using endpoint = await serve()
     await send('Large', { properties: { note: 'é'.repeat(4_000) } })
     await using _ = new Cli(words('Large', endpoint.url, '--post-attempts 2 --post-backoff 10ms'), env())
-    assert.match(await deadLetters('Large'), /responded with 431/)
+    assert.match(await deadLetters('Large'), /responded with status 431/)
   })
 
   it('retries after a timeout, waits for Retry-After, and does not read an endless body', async () => {

@@ -140,7 +140,7 @@ export class Pusher implements Disposable {
 function reasonOf(outcome: Outcome, { route, contentType }: PushOptions): string {
   if (outcome.status === undefined) return `the endpoint did not respond (${outcome.cause})${route.note}`
   const { status } = outcome
-  const reason = `the endpoint responded with ${status} ${STATUS_CODES[status] ?? ''}`.trimEnd()
+  const reason = `the endpoint responded with status ${status} ${STATUS_CODES[status] ?? ''}`.trimEnd()
   if (status === 407) return reason + route.note
   if (status === 415) {
     const other = contentType === AUTO ? '' : `, or pass --content-type ${AUTO}`
