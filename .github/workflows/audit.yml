@@ -25,7 +25,8 @@ jobs:
         with:
           node-version: 24
       # The audit reads the lock file, so nothing has to be installed.
-      - run: npm audit --omit=dev
+      # It includes the development dependencies, among which are the optional peers and what the console bundles.
+      - run: npm audit
 
   cargo:
     runs-on: ubuntu-latest
