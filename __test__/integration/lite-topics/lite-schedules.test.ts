@@ -86,7 +86,7 @@ describe('a schedule with a lite topic', () => {
       admin.schedules.set(nameOn.get('broker-a')!, settingsFor(nameOn.get('broker-b')!)),
       /fires on broker broker-a, but lite topic \d+ of Tenants is only on broker-b; delete/
     )
-    await admin.topics.create('Others', LITE_PARENT)
+    await admin.topics.create('Others', { ...LITE_PARENT, readQueueNums: 3, writeQueueNums: 3 })
     for (const name of numbers(12)) {
       const message = { topic: 'Others', liteTopic: name, body: 'job' }
       const { brokerName } = (await producer.send(message)).messageQueue
