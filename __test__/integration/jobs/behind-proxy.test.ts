@@ -274,7 +274,8 @@ describe('the gRPC of a proxy', () => {
 
   it('is not taken for missing when the proxy is frozen at the start', async () => {
     await using scene = await scripted('frozen')
-    scene.proxy.frozenConnections = 2
+    // That is longer than one timeout of a gRPC call, so a second try would get no response either.
+    scene.proxy.freezeMs = 7_000
     scene.grpc.onReceive = ({ respond }) => (scene.grpc.acked.length > 0 ? undefined : respond(delivery(['job'])))
     const options = { mqClientApiTimeout: 1_000, pullTimeDelayMillsWhenException: 10, onError: allow(OUTAGE) }
     await using consumer = await startWorker(scene.proxy, { topic: 'frozen', ...options })

@@ -35,8 +35,9 @@ export class FakeProxy {
   grpcAddress: string
   /** So many further gRPC connections are closed at once. */
   droppedConnections = 0
-  /** So many further gRPC connections get no response. */
-  frozenConnections = 0
+  /** With the first gRPC connection, it stops responding in both protocols for so many milliseconds. */
+  freezeMs = 0
+  #frozenUntilMs: number | undefined
   readonly #server: Server
   readonly #front = createServer(socket => this.#accept(socket))
   readonly #sockets = new Set<Socket>()
@@ -51,6 +52,7 @@ export class FakeProxy {
   static async start(server: Server): Promise<FakeProxy> {
     const proxy = new FakeProxy(server)
     proxy.#remoting = await FakeServer.start((request, socket) => {
+      if (proxy.#isFrozen) return
       proxy.requests.push(request)
       proxy.#respond(request).then(
         fields => socket.write(reply(request, { version: 0, ...fields })),
@@ -63,6 +65,10 @@ export class FakeProxy {
 
   get nameServerAddress(): string {
     return `127.0.0.1:${(this.#front.address() as AddressInfo).port}`
+  }
+
+  get #isFrozen(): boolean {
+    return Date.now() < (this.#frozenUntilMs ?? 0)
   }
 
   /** Ends all connections, as a restart does. */
@@ -82,7 +88,8 @@ export class FakeProxy {
     socket.setNoDelay(true).once('data', first => {
       const isGrpc = first.toString('latin1', 0, 3) === 'PRI'
       if (isGrpc && this.droppedConnections-- > 0) return void socket.destroy()
-      if (isGrpc && this.frozenConnections-- > 0) return
+      if (isGrpc) this.#frozenUntilMs ??= Date.now() + this.freezeMs
+      if (isGrpc && this.#isFrozen) return
       const inner = connect(portOf(isGrpc ? this.grpcAddress : this.#remoting.address), '127.0.0.1')
       inner.setNoDelay(true).on('error', () => socket.destroy())
       socket.on('close', () => inner.destroy())

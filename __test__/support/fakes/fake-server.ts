@@ -31,8 +31,6 @@ export class FakeServer {
       let buffer = Buffer.alloc(0)
       socket.on('data', chunk => {
         buffer = Buffer.concat([buffer, chunk])
-        // Apache's servers take the preface of HTTP/2 for a frame that is too long.
-        if (buffer.toString('latin1', 0, 4) === 'PRI ') return void socket.destroy()
         while (buffer.length >= 4 && buffer.length >= buffer.readInt32BE(0) + 4) {
           const length = buffer.readInt32BE(0) + 4
           const request = decodeFrame(buffer.subarray(0, length))

@@ -1,6 +1,7 @@
 /** POP over gRPC, which is the only way in which Apache's proxy serves it. Only a client behind a proxy loads this. */
-import { ConfigError, NotSupportedError, ProtocolError, TimeoutError } from '../../errors.js'
+import { ConfigError, NotSupportedError, ProtocolError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
+import { RequestCode } from '../../remoting/request-code.js'
 import { pause, pauseInBackground } from '../../timers.js'
 import type { Change, PopRequest, PopResponse } from './requests.js'
 import { isReadInOrder } from './requests.js'
@@ -44,7 +45,7 @@ export class ProxyRequests {
 
   async pop(request: PopRequest): Promise<PopResponse<ProxyCheckpoint>> {
     this.#checkSupported(request)
-    const settings = await this.#settings()
+    const settings = await this.#settings(request.subscription.topic)
     this.#compareLimits(settings)
     const { records, checkpoints, checkpointOfEach } = await this.#receive(request)
     return {
@@ -99,13 +100,22 @@ export class ProxyRequests {
     return this.#session.close()
   }
 
-  /** A port without gRPC just drops the connection. So does a balancer now and then, which a second try tells apart. */
-  async #settings(isSecondTry = false): Promise<GroupSettings> {
+  /**
+   * A port without gRPC drops or ignores the connection. So does a balancer now and then, which a second try tells
+   * apart, and so does a frozen proxy, which responds to no request over remoting either.
+   */
+  async #settings(topic: string, isSecondTry = false): Promise<GroupSettings> {
     try {
       return await this.#session.settings()
     } catch (cause) {
-      if (!this.#session.isMute || cause instanceof TimeoutError) throw cause
-      if (!isSecondTry) return pause(SECOND_TRY_MS).then(() => this.#settings(true))
+      if (!this.#session.isMute) throw cause
+      if (!isSecondTry) {
+        await pause(SECOND_TRY_MS)
+        const { instance } = this.#context
+        const probe = { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, extFields: { topic } }
+        await instance.remoting.invoke(this.#session.address, probe, instance.waitOptions())
+        return this.#settings(topic, true)
+      }
       throw new NotSupportedError(
         `${this.#session.address} is Apache's proxy, which serves POP only over gRPC, and this port does not speak ` +
           `gRPC; set enableRemotingLocalProxyGrpc on the proxy, ${WITHOUT_POP}`,
