@@ -4,9 +4,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { startGateway, startServer } from '../../ts/index.js'
-import '../support/background-errors.js'
+import { allowInFile } from '../support/background-errors.js'
 import { OwnedProcess, TemporaryDirectory } from '../support/owned.js'
 import { pipPackage } from '../support/pip.js'
+
+// The generated messages have priorities, also for topics that take none.
+allowInFile(/priority is ignored/)
 
 const CHECKS = [
   'not_a_server_error',
