@@ -25,13 +25,17 @@ const USUAL: Situation = {
 
 const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Partial<Situation>[]>>][] = [
   [
-    'Its time is over, it is one-way, or its stream was destroyed',
+    "The send's [timeout](#timeouts) has passed, it is a one-way send, or its stream was destroyed",
     'fails',
     { fail: [{ leftMs: 0 }, { isUnobserved: true, kind: 'unreachable' }] }
   ],
-  ['It would be stored behind a later message with its key', 'fails', { fail: [{ mayReorder: true, retriesUsed: 0 }] }],
   [
-    'The rate of a quota has refused it',
+    'A retry would be stored behind a later message with the same key',
+    'fails',
+    { fail: [{ mayReorder: true, retriesUsed: 0 }] }
+  ],
+  [
+    "The broker has refused the message because of a quota's rate limit",
     'follows [the rules of quotas](../operate/quotas.md)',
     {
       repeat: [{ kind: 'overRate' }, { kind: 'overRate', isPaced: true, hasQueue: true, retries: 0 }],
@@ -43,7 +47,7 @@ const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Par
     }
   ],
   [
-    'The refusal is permanent, or its fixed queue no longer exists',
+    "The refusal is permanent, or the send's fixed queue no longer exists",
     'fails',
     {
       fail: [
@@ -54,8 +58,8 @@ const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Par
     }
   ],
   [
-    'It may be stored, and the next broker would not recognize it',
-    'uses a retry, or fails without one',
+    'The message may be stored, and the next broker would not recognize a retry as the same message',
+    'uses a retry, or fails if none is left',
     {
       retry: [
         { mayDuplicate: true, retriesUsed: 1 },
@@ -66,15 +70,15 @@ const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Par
   ],
   [
     'The refusal concerns this broker, and is likely to last',
-    'uses a retry, or fails without one',
+    'uses a retry, or fails if none is left',
     {
       retry: [{ kind: 'ofBroker', retriesUsed: 1 }],
       fail: [{ kind: 'ofBroker' }]
     }
   ],
   [
-    'It reached no broker, or a busy broker slows its stream or list',
-    'is repeated until its time is over',
+    'The request reached no broker, or a busy broker has refused a part of a stream or list',
+    'is repeated until its timeout',
     {
       repeat: [{ kind: 'unreachable', retries: 0 }],
       wait: [
@@ -85,8 +89,8 @@ const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Par
     }
   ],
   [
-    'Any other failure, which is temporary',
-    'is repeated until its time is over, unless the number of retries is 0',
+    'The attempt had any other failure, which is temporary',
+    'is repeated until its timeout, unless the number of retries is 0',
     {
       repeat: [{}, { hasQueue: true }, { mayWait: false }],
       wait: [{ needsPause: true }],

@@ -36,8 +36,8 @@ export class ListenerContext {
 
 const timeouts = new WeakMap<CallContext, AbortController>()
 /**
- * The key is the `timeoutSignal`, because a thread handler may get an object with only the signals. While a wait is open, `ms`
- * lacks the current time.
+ * The key is the `timeoutSignal`, because a thread handler may get an object with only the signals. While a wait is
+ * open, `ms` lacks the current time.
  */
 const waits = new WeakMap<AbortSignal, { open: number; ms: number }>()
 
