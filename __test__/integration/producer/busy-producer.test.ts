@@ -68,7 +68,8 @@ it('callbacks that send again leave a consumer its turns of the event loop', asy
 it('a one-way send that follows a burst of results is written while the caller blocks', async () => {
   await using server = await startServer()
   await using producer = await startProducer(server, { sendMsgTimeout: 120_000 })
-  await producer.send({ topic: 'Burst', body: 'x' })
+  // A topic's first burst waits for the broker's response to a heartbeat, which a blocked event loop would never read.
+  await Promise.all(Array.from({ length: 20 }, () => producer.send({ topic: 'Burst', body: 'x' })))
   const blockUntilStored = (text: string): void => {
     const log = join(server.dataDir, 'commitlog', '0'.repeat(20))
     for (const end = performance.now() + 30_000; !readFileSync(log).includes(text);) assert.ok(performance.now() < end)
