@@ -9,6 +9,7 @@ import { NOT_FOUND, RECREATED_TOPIC, UNACKNOWLEDGED, allow } from '../background
 import { TemporaryDirectory } from '../owned.js'
 import { until } from '../until.js'
 import { TestConsumer, numbered, repetitive, startProducer } from '../clients/clients.js'
+import { storedIn } from '../clients/stored.js'
 import { LONG_MS, poll, startPullConsumer, topicWith, untilHeld } from '../clients/pulling.js'
 
 /** What consumers promise about offsets and dead letters, on our broker and on Apache's. Each group has its topic's name. */
@@ -174,9 +175,10 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
   it('a new group begins at consumeTimestamp', async () => {
     const [queue] = await topicWith(producer, 'FromTime', 1, ['old', 'old'])
     await sleep(200)
-    const consumeTimestamp = Date.now()
     await producer.send({ topic: 'FromTime', body: 'new' })
     await untilEndsAt(queue!, 3)
+    // Apache's 4.9 finds the nearest message, so a slow send must not move this one away from the time.
+    const consumeTimestamp = (await storedIn(admin, 'FromTime'))[2]!.storeTimestamp - 1
     await using consumer = await startPullConsumer(server(), 'FromTime', {
       consumeFromWhere: 'CONSUME_FROM_TIMESTAMP',
       consumeTimestamp
