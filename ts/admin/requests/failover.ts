@@ -1,12 +1,11 @@
 /** Long-running commands use this to go on when a broker restarts, or another replica becomes its master. */
+import { repeatWhile } from '../../client/wait-out.js'
 import { BrokerError, ConnectionError, RouteError, TimeoutError, hasCause } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import { pause, timers } from '../../timers.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
 const FAILOVER_MS = 30_000
-const RETRY_MS = 200
 
 /** Whether a restart or a failover of a broker explains the error. */
 export function isOfFailover(error: unknown): boolean {
@@ -17,16 +16,8 @@ export function isOfFailover(error: unknown): boolean {
 }
 
 /** Repeats a step for as long as a failover may take. The step must do no harm if it runs twice. */
-export async function throughFailover<T>(step: () => Promise<T>): Promise<T> {
-  const deadlineMs = timers.now() + FAILOVER_MS
-  for (;;) {
-    try {
-      return await step()
-    } catch (error) {
-      if (!isOfFailover(error) || timers.now() > deadlineMs) throw error
-      await pause(RETRY_MS)
-    }
-  }
+export function throughFailover<T>(step: () => Promise<T>): Promise<T> {
+  return repeatWhile(isOfFailover, FAILOVER_MS, step)
 }
 
 /** The master of a queue. Its address is looked up again after a request has failed as in a failover. */
