@@ -30,6 +30,8 @@ export class ListenerContext {
   constructor(messageQueue: MessageQueue, signal = NEVER) {
     this.messageQueue = messageQueue
     this.signal = signal
+    // The field is not declared, because a program that builds a context of this public type would no longer compile.
+    // Every subclass adds the `timeoutSignal` that makes it a CallContext.
     ;(this as WithOriginal)[ORIGINAL] = this as unknown as CallContext
   }
 }
