@@ -285,12 +285,9 @@ describe('the gRPC of a proxy', () => {
   it('is given up on for one call, although its responses to others arrive in parts', async () => {
     await using scene = await scripted('stuck', 'lively')
     let receives = 0
-    scene.grpc.onReceive = ({ topic, respond, begin }) => {
-      if (topic !== 'lively') return ++receives === 2 ? respond(delivery(['job'])) : undefined
-      setTimeout(() => {
-        begin(delivery([]).subarray(0, 3))
-        setTimeout(respond, 5, delivery([]).subarray(3))
-      }, 100)
+    scene.grpc.onReceive = ({ topic, respond, respondInParts }) => {
+      if (topic === 'lively') respondInParts(delivery([]))
+      else if (++receives === 2) respond(delivery(['job']))
     }
     const options = { mqClientApiTimeout: 1_000, pullTimeDelayMillsWhenException: 10, onError: allow(OUTAGE) }
     await using consumer = await startWorker(scene.proxy, { topic: 'stuck', ...options })

@@ -41,8 +41,8 @@ export interface Receive {
   readonly topic: string
   readonly batchSize: number
   respond(bytes: Buffer): void
-  /** Sends the first bytes of the response. */
-  begin(bytes: Buffer): void
+  /** Sends the rest of the response only once its first bytes have left. */
+  respondInParts(bytes: Buffer): void
 }
 
 export class FakeGrpc {
@@ -89,8 +89,9 @@ export class FakeGrpc {
       if (method === 'ReceiveMessage') {
         const topic = request.message(2).message(1).text(2)
         const respond = (bytes: Buffer): void => void stream.end(bytes)
-        const begin = (bytes: Buffer): void => void stream.write(bytes)
-        return this.onReceive({ topic, batchSize: request.number(4), respond, begin })
+        const respondInParts = (bytes: Buffer): void =>
+          void stream.write(bytes.subarray(0, 3), () => respond(bytes.subarray(3)))
+        return this.onReceive({ topic, batchSize: request.number(4), respond, respondInParts })
       }
       if (method === 'AckMessage') this.acked.push(...request.all(3).map(entry => new Decoded(entry).text(2)))
       stream.end(framed(encode([OK, [2, 'a new handle']])))
