@@ -48,6 +48,8 @@ export class TopicSearch {
     await Promise.all(
       this.#missing().map(topic =>
         this.#look(topic).catch((error: unknown) => {
+          // The shutdown closes the connections, which fails a lookup that nobody needs any more.
+          if (this.#stopped) return
           this.#pause.saturate()
           this.#report(toError(error), `looking up topic ${topic}`)
         })
