@@ -5,11 +5,12 @@ import { type AddressInfo, type Server, type Socket, createServer } from 'node:n
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { pullOnce } from '../../../ts/client/pull-once.js'
 import { Producer } from '../../../ts/index.js'
-import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { routeBody } from '../../support/fakes/fake-remoting.js'
+import { onFrames } from '../../support/frames.js'
 import { until } from '../../support/until.js'
 
 allowInFile(OUTAGE)
@@ -29,19 +30,13 @@ class Peer {
   constructor() {
     this.server.on('connection', socket => {
       const connection = this.sockets.push(socket) - 1
-      let bytes = Buffer.alloc(0)
       socket.on('error', () => undefined)
-      socket.on('data', chunk => {
-        bytes = Buffer.concat([bytes, chunk])
-        while (bytes.length >= 4 && bytes.length >= bytes.readInt32BE(0) + 4) {
-          const request = decodeFrame(bytes.subarray(0, bytes.readInt32BE(0) + 4))
-          bytes = bytes.subarray(bytes.readInt32BE(0) + 4)
-          this.seen.push([connection, request.code])
-          const fields = this.respond(request, connection)
-          const answer = { ...request, code: 0, flag: 1, extFields: {}, body: Buffer.alloc(0) }
-          if (fields === 'later') this.putOff.push(() => void socket.write(encodeFrame(answer)))
-          else socket.write(encodeFrame({ ...answer, ...fields }))
-        }
+      onFrames(socket, request => {
+        this.seen.push([connection, request.code])
+        const fields = this.respond(request, connection)
+        const answer = { ...request, code: 0, flag: 1, extFields: {}, body: Buffer.alloc(0) }
+        if (fields === 'later') this.putOff.push(() => void socket.write(encodeFrame(answer)))
+        else socket.write(encodeFrame({ ...answer, ...fields }))
       })
     })
   }

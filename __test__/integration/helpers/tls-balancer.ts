@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { type TLSSocket, connect as connectTls } from 'node:tls'
-import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
+import { frameReader, onFrames } from '../../support/frames.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { tlsFixture } from '../../support/tls.js'
 
@@ -16,25 +17,6 @@ export function bindingOf(socket: TLSSocket): Buffer {
 /** Connects to a local server that has the certificate of the fixtures. */
 export function connectWithTls(port: number, maxVersion: 'TLSv1.2' | 'TLSv1.3' = 'TLSv1.3'): TLSSocket {
   return connectTls({ host: '127.0.0.1', port, ca: pem('ca.pem'), maxVersion })
-}
-
-type FrameListener = (frame: NativeFrame, bytes: Buffer) => void
-
-export function onFrames(socket: Socket, listener: FrameListener): void {
-  socket.on('data', frameReader(listener))
-}
-
-/** Takes the chunks of a stream, and calls the listener for each whole frame. */
-function frameReader(listener: FrameListener): (chunk: Buffer) => void {
-  let buffer = Buffer.alloc(0)
-  return chunk => {
-    buffer = Buffer.concat([buffer, chunk])
-    while (buffer.length >= 4 && buffer.length >= buffer.readInt32BE(0) + 4) {
-      const bytes = buffer.subarray(0, buffer.readInt32BE(0) + 4)
-      buffer = buffer.subarray(bytes.length)
-      listener(decodeFrame(bytes), bytes)
-    }
-  }
 }
 
 /** Passes bytes on, or ends TLS and opens a session of its own to the broker. */

@@ -6,10 +6,11 @@ import { type AddressInfo, type Server, type Socket, createServer } from 'node:n
 import { describe, it, test } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { ConnectionError } from '../../../ts/errors.js'
-import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { Compressor } from '../../../ts/message/compressor.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { onFrames } from '../../support/frames.js'
 import { SessionCredentials } from '../../../ts/remoting/session-credentials.js'
 import { TlsSettings } from '../../../ts/remoting/tls-settings.js'
 import { tlsFixture } from '../../support/tls.js'
@@ -44,17 +45,10 @@ class EchoServer {
   #serve(socket: Socket): void {
     this.sockets.add(socket)
     socket.on('error', () => undefined)
-    let buffer = Buffer.alloc(0)
-    socket.on('data', chunk => {
-      buffer = Buffer.concat([buffer, chunk])
-      while (buffer.length >= 4 && buffer.length >= buffer.readInt32BE(0) + 4) {
-        const length = buffer.readInt32BE(0) + 4
-        const frame = decodeFrame(buffer.subarray(0, length))
-        buffer = buffer.subarray(length)
-        this.frames.push(frame)
-        this.#arrived()
-        if (frame.flag === 0) socket.write(encodeFrame({ ...frame, code: 0, flag: 1, extFields: {} }))
-      }
+    onFrames(socket, frame => {
+      this.frames.push(frame)
+      this.#arrived()
+      if (frame.flag === 0) socket.write(encodeFrame({ ...frame, code: 0, flag: 1, extFields: {} }))
     })
   }
 

@@ -21,7 +21,8 @@ import { handOverWhenInSync } from '../../support/servers/masters.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
-import { TlsBalancer, bindingOf, connectWithTls, onFrames } from '../helpers/tls-balancer.js'
+import { onFrames } from '../../support/frames.js'
+import { TlsBalancer, bindingOf, connectWithTls } from '../helpers/tls-balancer.js'
 
 allowInFile(OUTAGE, ACCESS_DENIED)
 

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import { type Frame, decodeFrame, encodeFrame } from '../../../ts/index.js'
+import { type Frame, encodeFrame } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { frameReader } from '../../support/frames.js'
 import type { Connection } from '../../support/tcp-proxy.js'
 import type { Trace } from '../trace.js'
 
@@ -48,10 +49,10 @@ export class ApacheFront {
 
   intercept({ up, down }: Connection): void {
     const [toBroker, toClient] = [up.onBytes, down.onBytes]
-    down.onBytes = byFrame((frame, bytes) => {
+    down.onBytes = frameReader((frame, bytes) => {
       toClient(hasAny(frame, FEATURE_FIELDS) ? encodeWithout(frame, FEATURE_FIELDS) : bytes)
     })
-    up.onBytes = byFrame((frame, bytes) => {
+    up.onBytes = frameReader((frame, bytes) => {
       // Apache's broker drops this greeting. Ours may agree in it to compression, which would hide the frames.
       if ('dialedHost' in frame.extFields) return
       if (hasAny(frame, CONSUMER_FIELDS)) return toBroker(encodeWithout(frame, CONSUMER_FIELDS))
@@ -90,19 +91,6 @@ export class ApacheFront {
   /** From 0 to 1. */
   #random(): number {
     return createHash('sha256').update(`${this.seed} ${this.name} ${this.#draws++}`).digest().readUInt32BE() / 2 ** 32
-  }
-}
-
-/** Returns a handler of chunks that calls `onFrame` for each whole frame. */
-function byFrame(onFrame: (frame: Frame, bytes: Buffer) => void): (chunk: Buffer) => void {
-  let rest = Buffer.alloc(0)
-  return chunk => {
-    rest = Buffer.concat([rest, chunk])
-    while (rest.length >= 4 && rest.length >= 4 + rest.readInt32BE()) {
-      const bytes = rest.subarray(0, 4 + rest.readInt32BE())
-      rest = rest.subarray(bytes.length)
-      onFrame(decodeFrame(bytes), bytes)
-    }
   }
 }
 

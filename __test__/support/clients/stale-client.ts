@@ -1,7 +1,8 @@
 import { createHmac } from 'node:crypto'
 import { type Socket, connect } from 'node:net'
-import { decodeFrame, encodeFrame } from '../../../ts/index.js'
+import { encodeFrame } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { onFrames } from '../frames.js'
 
 type Response = ReturnType<typeof decodeFrame>
 type Fields = Record<string, string>
@@ -25,17 +26,10 @@ export class StaleClient implements Disposable {
     const [host, port] = address.split(':') as [string, string]
     const { localAddress } = options
     this.socket = connect({ host, port: Number(port), noDelay: true, ...(localAddress && { localAddress }) })
-    let unread = Buffer.alloc(0)
-    this.socket.on('data', (chunk: Buffer) => {
-      unread = Buffer.concat([unread, chunk])
-      while (unread.length >= 4 && unread.length >= 4 + unread.readInt32BE()) {
-        const length = 4 + unread.readInt32BE()
-        const frame = decodeFrame(unread.subarray(0, length))
-        unread = unread.subarray(length)
-        if ((frame.flag & 1) === 0) continue
-        this.#open.get(frame.opaque)?.resolve(frame)
-        this.#open.delete(frame.opaque)
-      }
+    onFrames(this.socket, frame => {
+      if ((frame.flag & 1) === 0) return
+      this.#open.get(frame.opaque)?.resolve(frame)
+      this.#open.delete(frame.opaque)
     })
     // An error is followed by the close.
     this.socket.on('error', () => undefined)

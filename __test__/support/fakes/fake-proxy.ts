@@ -2,8 +2,9 @@
 import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import type { Server } from '../../../ts/index.js'
-import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { onFrames } from '../frames.js'
 import { FakeServer, reply } from './fake-server.js'
 
 const ANSWERED = new Set<number>([
@@ -17,15 +18,19 @@ const FORWARDED = new Set([10, 11, 14, 15, 29, 30, 31, 36, 38, 41, 42, 310, 320]
 const portOf = (address: string): number => Number(address.split(':')[1])
 
 /** The request keeps its version, by which a broker decides whether to heed the limit of a retry. */
-async function forward(address: string, request: NativeFrame): Promise<NativeFrame> {
-  const socket = connect(portOf(address), '127.0.0.1')
-  socket.write(encodeFrame(request))
-  let received = Buffer.alloc(0)
-  for await (const chunk of socket) {
-    received = Buffer.concat([received, chunk as Buffer])
-    if (received.length >= 4 && received.length >= 4 + received.readInt32BE()) return decodeFrame(received)
-  }
-  throw new Error(`${address} has closed the connection`)
+function forward(address: string, request: NativeFrame): Promise<NativeFrame> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(portOf(address), '127.0.0.1')
+    socket.on('error', reject).on('close', () => reject(new Error(`${address} has closed the connection`)))
+    onFrames(socket, frame => {
+      // When a topic appears during its lookup, the name server sends a notification beside the response.
+      const isResponse = (frame.flag & 1) !== 0
+      if (!isResponse) return
+      resolve(frame)
+      socket.destroy()
+    })
+    socket.write(encodeFrame(request))
+  })
 }
 
 export class FakeProxy {

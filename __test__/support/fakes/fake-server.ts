@@ -1,8 +1,9 @@
 /** Name server and brokers that do with each request what the test says: raw sockets on ports of 127.0.0.1. */
 import { once } from 'node:events'
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
-import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { onFrames } from '../frames.js'
 import { freePort } from '../ports.js'
 
 /** What a server does with a request. */
@@ -28,16 +29,7 @@ export class FakeServer {
       fake.sockets.add(socket)
       socket.on('error', () => undefined)
       socket.on('close', () => fake.sockets.delete(socket))
-      let buffer = Buffer.alloc(0)
-      socket.on('data', chunk => {
-        buffer = Buffer.concat([buffer, chunk])
-        while (buffer.length >= 4 && buffer.length >= buffer.readInt32BE(0) + 4) {
-          const length = buffer.readInt32BE(0) + 4
-          const request = decodeFrame(buffer.subarray(0, length))
-          buffer = buffer.subarray(length)
-          script(request, socket)
-        }
-      })
+      onFrames(socket, request => script(request, socket))
     })
     return fake
   }
