@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type Frame, encodeFrame } from '../../../ts/index.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { frameReader } from '../../support/frames.js'
 import type { Connection } from '../../support/tcp-proxy.js'
@@ -62,7 +62,7 @@ export class ApacheFront {
     })
   }
 
-  #serve(send: Frame, toBroker: (bytes: Buffer) => void, toClient: (bytes: Buffer) => void): void {
+  #serve(send: NativeFrame, toBroker: (bytes: Buffer) => void, toClient: (bytes: Buffer) => void): void {
     const refusal = this.#refusalOf(send)
     if (refusal === undefined) {
       this.#countList(send)
@@ -73,13 +73,13 @@ export class ApacheFront {
     toClient(encodeFrame({ ...send, ...refusal, flag: RESPONSE_FLAG, extFields: {}, body: Buffer.alloc(0) }))
   }
 
-  #refusalOf({ code, body }: Frame): typeof BUSY | typeof TOO_LARGE | undefined {
+  #refusalOf({ code, body }: NativeFrame): typeof BUSY | typeof TOO_LARGE | undefined {
     if (!this.isBusy) return undefined
     if (this.#random() < BUSY_SHARE) return BUSY
     return code === RequestCode.SEND_BATCH_MESSAGE && body.length > BUSY_MAX_LIST_BYTES ? TOO_LARGE : undefined
   }
 
-  #countList({ code, body }: Frame): void {
+  #countList({ code, body }: NativeFrame): void {
     const list = Buffer.from(body)
     // Each message of a list begins with its size.
     if (code !== RequestCode.SEND_BATCH_MESSAGE || list.readInt32BE() === list.length) return
@@ -94,11 +94,11 @@ export class ApacheFront {
   }
 }
 
-function hasAny({ extFields }: Frame, names: readonly string[]): boolean {
+function hasAny({ extFields }: NativeFrame, names: readonly string[]): boolean {
   return names.some(name => name in extFields)
 }
 
-function encodeWithout(frame: Frame, names: readonly string[]): Buffer {
+function encodeWithout(frame: NativeFrame, names: readonly string[]): Buffer {
   const kept = Object.entries(frame.extFields).filter(([name]) => !names.includes(name))
   return encodeFrame({ ...frame, extFields: Object.fromEntries(kept) })
 }

@@ -1,10 +1,9 @@
 import { createHmac } from 'node:crypto'
 import { type Socket, connect } from 'node:net'
-import { encodeFrame } from '../../../ts/index.js'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { onFrames } from '../frames.js'
 
-type Response = ReturnType<typeof decodeFrame>
 type Fields = Record<string, string>
 
 interface Options {
@@ -16,7 +15,7 @@ interface Options {
 /** One connection of a client of Apache's that never refreshes its route, and never retries. */
 export class StaleClient implements Disposable {
   readonly socket: Socket
-  readonly #open = new Map<number, { resolve(response: Response): void; reject(error: Error): void }>()
+  readonly #open = new Map<number, { resolve(response: NativeFrame): void; reject(error: Error): void }>()
   #opaque = 0
 
   constructor(
@@ -36,7 +35,7 @@ export class StaleClient implements Disposable {
     this.socket.on('close', () => this.#open.forEach(({ reject }) => reject(new Error(`${address} has closed`))))
   }
 
-  request(code: number, fields: Fields = {}, body: string | Uint8Array = ''): Promise<Response> {
+  request(code: number, fields: Fields = {}, body: string | Uint8Array = ''): Promise<NativeFrame> {
     if (this.socket.destroyed) return Promise.reject(new Error('the connection has closed'))
     return new Promise((resolve, reject) => this.#open.set(this.#write(code, fields, body, 0), { resolve, reject }))
   }
@@ -45,7 +44,7 @@ export class StaleClient implements Disposable {
     this.#write(code, fields, body, 2)
   }
 
-  send(topic: string, body: string | Uint8Array, fields: Fields = {}): Promise<Response> {
+  send(topic: string, body: string | Uint8Array, fields: Fields = {}): Promise<NativeFrame> {
     return this.request(RequestCode.SEND_MESSAGE_V2, { ...sendFields(topic), ...fields }, body)
   }
 
