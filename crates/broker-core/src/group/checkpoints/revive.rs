@@ -59,14 +59,7 @@ impl Reviver {
         checkpoints.load(&self.unparker)?;
         let now_ms = uptime_ms(writer);
         // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
-        let replayed_ms = if has_timers(writer) {
-            let delivered_ms = writer.stats.timers.progress.lock().delivered_ms;
-            let behind_ms = writer.clock.now_ms() - delivered_ms;
-            // Wall time and uptime may be rounded a millisecond apart.
-            if behind_ms > 0 { now_ms - behind_ms - 1 } else { now_ms }
-        } else {
-            now_ms
-        };
+        let replayed_ms = timers_reached_ms(writer);
         let due = {
             let State { log, in_flight, reviver_wakes_ms, .. } = &mut *checkpoints.lock()?;
             *reviver_wakes_ms = 0;
@@ -90,7 +83,8 @@ impl Reviver {
             state.in_flight.shrink();
         }
         let (own, replayed) = (state.in_flight.earliest_ms(false), state.in_flight.earliest_ms(true));
-        let awaits_timers = replayed <= now_ms && replayed > replayed_ms;
+        // Read again under the lock: timers that caught up during this round saw no `awaits_timers`, and woke nobody.
+        let awaits_timers = replayed <= now_ms && replayed > timers_reached_ms(writer);
         let next_ms = own.min(if awaits_timers { i64::MAX } else { replayed }).min(self.next_upkeep_ms);
         let has_backlog = next_ms <= now_ms || state.log.has_unread(&writer.store);
         let least_ms = if due.is_empty() { 0 } else { MIN_PAUSE_MS };
@@ -117,6 +111,18 @@ impl Reviver {
         }
         Ok(())
     }
+}
+
+/// The uptime up to which the timer service has delivered everything.
+fn timers_reached_ms(writer: &Writer) -> i64 {
+    let now_ms = uptime_ms(writer);
+    if !has_timers(writer) {
+        return now_ms;
+    }
+    let delivered_ms = writer.stats.timers.progress.lock().delivered_ms;
+    let behind_ms = writer.clock.now_ms() - delivered_ms;
+    // Wall time and uptime may be rounded a millisecond apart.
+    if behind_ms > 0 { now_ms - behind_ms - 1 } else { now_ms }
 }
 
 /// Copies the messages of due checkpoints, and then closes those. It holds no lock while it reads and wakes consumers.
