@@ -7,8 +7,8 @@ import { Admin, type Server, startServer } from '../../../ts/index.js'
 import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
 import { Cli, spawnCli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
-import { until } from '../../support/until.js'
 import { onFrames } from '../../support/frames.js'
+import { until } from '../../support/until.js'
 
 const namespace = 'rocketmq-abc123|shop'
 

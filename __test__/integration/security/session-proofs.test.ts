@@ -16,12 +16,12 @@ import { parseTls } from '../../../ts/remoting/tls-settings.js'
 import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { bodiesIn, storedIn } from '../../support/clients/stored.js'
+import { onFrames } from '../../support/frames.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { handOverWhenInSync } from '../../support/servers/masters.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
-import { onFrames } from '../../support/frames.js'
 import { TlsBalancer, bindingOf, connectWithTls } from '../helpers/tls-balancer.js'
 
 allowInFile(OUTAGE, ACCESS_DENIED)

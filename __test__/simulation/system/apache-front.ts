@@ -79,8 +79,7 @@ export class ApacheFront {
     return code === RequestCode.SEND_BATCH_MESSAGE && body.length > BUSY_MAX_LIST_BYTES ? TOO_LARGE : undefined
   }
 
-  #countList({ code, body }: NativeFrame): void {
-    const list = Buffer.from(body)
+  #countList({ code, body: list }: NativeFrame): void {
     // Each message of a list begins with its size.
     if (code !== RequestCode.SEND_BATCH_MESSAGE || list.readInt32BE() === list.length) return
     // A producer adds the region only to the lists that it has made of single sends.
