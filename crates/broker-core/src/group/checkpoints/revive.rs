@@ -143,22 +143,31 @@ fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attempt {
                 }
             }
         }
-        delivery.commit()?;
-        for PopCheckpoint { source, pending, .. } in &copied {
-            let SourceName { group, topic, .. } = &source.name;
-            if let Some(topic) = writer.meta.topics.select(names::pop_origin(topic, group).0) {
-                topic.stats().count_group(group, |group| {
-                    _ = group.revivals.fetch_add(pending.count_ones().into(), Ordering::Relaxed)
-                });
-            }
-        }
-        let closed = checkpoints.close(&mut *checkpoints.lock()?, &copied);
+        // A pop needs this lock too, so it cannot take a copy while the original is still in flight. That message would
+        // count twice toward the group's lag and limits, and once even after its acknowledgement.
+        let closed = {
+            let mut state = checkpoints.lock()?;
+            delivery.store()?;
+            count_revivals(writer, &copied);
+            checkpoints.close(&mut state, &copied)
+        };
+        writer.waiters.wake_arrived(&mut buffer);
         let freed: BTreeSet<_> =
             copied.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
         freed.into_iter().for_each(|group| limits::wake_limited(writer, group));
         closed?;
     }
     outcome
+}
+
+fn count_revivals(writer: &Writer, revived: &[PopCheckpoint]) {
+    for PopCheckpoint { source, pending, .. } in revived {
+        let SourceName { group, topic, .. } = &source.name;
+        if let Some(topic) = writer.meta.topics.select(names::pop_origin(topic, group).0) {
+            let count = pending.count_ones().into();
+            topic.stats().count_group(group, |group| _ = group.revivals.fetch_add(count, Ordering::Relaxed));
+        }
+    }
 }
 
 fn copy_messages(

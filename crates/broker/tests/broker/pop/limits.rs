@@ -57,6 +57,18 @@ fn a_held_pop_gets_the_room_of_an_ack_a_failure_an_expiry_and_a_changed_limit() 
 }
 
 #[test]
+fn expired_messages_have_left_flight_when_their_copies_are_delivered() {
+    let mut scene = Scene::limited("+limit.inflight", "3", &["a", "b"]);
+    scene.peer.pop(&[]);
+    let mut worker = scene.held(POP_MESSAGE, &HELD);
+    scene.advance(30_000);
+    let copies = jobs(&worker.receive());
+    assert_eq!(bodies(&copies), ["a", "b"], "the originals would leave room for one");
+    copies.iter().for_each(|job| worker.ack(job));
+    assert_eq!(worker.backlog(), (0, 0));
+}
+
+#[test]
 fn the_count_survives_a_restart_and_leaves_out_what_waits_for_a_retry() {
     let mut scene = Scene::limited("+limit.inflight", "3", &["a", "b", "c", "d", "e"]);
     let popped = scene.peer.pop(&[]);
