@@ -20,6 +20,19 @@ async function started(remoting: FakeRemoting): Promise<Admin> {
   return admin
 }
 
+/** The routes have no master until the client has asked a few times whether one is elected. */
+function beginHandOver(remoting: FakeRemoting): void {
+  register(remoting, { 1: 'one:1', 2: 'two:2' })
+  let polls = 0
+  remoting.answers.set(RequestCode.GET_BROKER_MEMBER_GROUP, () => {
+    const hasRegistered = ++polls > 3
+    const addresses = hasRegistered ? { 0: 'two:2', 1: 'one:1' } : { 1: 'one:1', 2: 'two:2' }
+    register(remoting, addresses)
+    const extFields = { masterEpoch: hasRegistered ? '2' : '0', expectsMaster: hasRegistered ? '0' : '1' }
+    return { extFields, ...json({ brokerMemberGroup: broker(addresses) }) }
+  })
+}
+
 describe('an admin client with a master and a slave', () => {
   it('follows a failover, and refuses a slave that acts as master', async () => {
     const remoting = new FakeRemoting()
@@ -37,16 +50,16 @@ describe('an admin client with a master and a slave', () => {
     const remoting = new FakeRemoting()
     await using admin = await started(remoting)
     remoting.answers.set(RequestCode.GET_MAX_OFFSET, ({ address }) => ({ extFields: { offset: address.at(-1)! } }))
-    register(remoting, { 1: 'one:1', 2: 'two:2' })
-    let polls = 0
-    remoting.answers.set(RequestCode.GET_BROKER_MEMBER_GROUP, () => {
-      const hasRegistered = ++polls > 3
-      const addresses = hasRegistered ? { 0: 'two:2', 1: 'one:1' } : { 1: 'one:1', 2: 'two:2' }
-      register(remoting, addresses)
-      const extFields = { masterEpoch: hasRegistered ? '2' : '0', expectsMaster: hasRegistered ? '0' : '1' }
-      return { extFields, ...json({ brokerMemberGroup: broker(addresses) }) }
-    })
+    beginHandOver(remoting)
     assert.equal(Number(await admin.offsets.max(new MessageQueue('T', 'b', 0))), 2)
+  })
+
+  it("waits for it also when it looks for a group's brokers", async () => {
+    const remoting = new FakeRemoting()
+    await using admin = await started(remoting)
+    remoting.answers.set(RequestCode.QUERY_TOPICS_BY_CONSUMER, ({ address }) => json({ topicList: [address] }))
+    beginHandOver(remoting)
+    assert.deepEqual(await admin.groups.topics('g'), ['two:2'])
   })
 
   it('names the broker that missed a change of users, unless it copies them', async () => {

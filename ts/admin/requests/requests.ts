@@ -358,7 +358,7 @@ export class AdminRequests {
 
   /** The brokers with the group's retry topic; all if it has none. */
   async #usedBy(group: string, options: AdminCallOptions): Promise<readonly BrokerData[]> {
-    const route = await this.instance.nameServerApi.getTopicRoute(retryTopicOf(group), this.limits(options))
+    const route = await this.instance.fetchRouteWithMasters(retryTopicOf(group), this.limits(options))
     return route === undefined ? this.allBrokers(options) : this.#brokersIn(route, options)
   }
 
