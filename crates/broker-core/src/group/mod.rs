@@ -11,6 +11,7 @@ pub(crate) mod contested;
 pub(crate) mod crashes;
 mod deferred;
 mod deletion;
+mod deletion_fence;
 mod filter;
 pub(crate) mod gaps;
 pub(crate) mod limits;
@@ -37,6 +38,8 @@ use claims::Claims;
 use contested::ContestedFilters;
 use crashes::CrashCounts;
 use deferred::Deferred;
+use deletion_fence::DeletionFence;
+pub(crate) use deletion_fence::Fenced;
 pub(crate) use filter::{ReadFilter, wants};
 use gaps::Gaps;
 use limits::LimitLocks;
@@ -54,6 +57,7 @@ pub(crate) struct Groups {
     contested: ContestedFilters,
     pub(crate) crashes: CrashCounts,
     pub(crate) deferred: Deferred,
+    pub(crate) deletions: Arc<DeletionFence>,
     pub(crate) gaps: Arc<Gaps>,
     limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
@@ -65,12 +69,13 @@ pub(crate) struct Groups {
 impl Groups {
     pub(crate) fn new(writer: &Arc<Writer>, clients: &Arc<Clients>, filters: ConfigFile) -> Self {
         let expiry_ms = writer.meta.config().channel_expired_timeout;
-        let gaps = Arc::new(Gaps::new(Arc::clone(writer)));
+        let (gaps, deletions) = (Arc::new(Gaps::new(Arc::clone(writer))), Arc::default());
         Self {
             writer: Arc::clone(writer),
             clients: Arc::clone(clients),
-            checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer), Arc::clone(&gaps))),
+            checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer), Arc::clone(&gaps), Arc::clone(&deletions))),
             gaps,
+            deletions,
             mover: Mutex::default(),
             contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
             claims: Claims::default(),

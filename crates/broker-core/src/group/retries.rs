@@ -12,6 +12,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{RecordParts, RetryKind};
 
+use super::deletion_fence::Watch;
 use crate::config::BrokerConfig;
 use crate::message::origin::Origin;
 use crate::meta::Meta;
@@ -82,7 +83,16 @@ pub(super) fn queue_for(config: &BrokerConfig, original: &Topic, origin: &Origin
 
 /// The topic for a group's POP retries of `original`, once it has a route and is on disk with its owner: pops would not find the copies otherwise.
 /// `kind` is that of the topic from which the messages were read. Blocks.
-pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: RetryKind) -> Attempt<Arc<Topic>> {
+///
+/// Returns `None` if something was deleted since `watch`: that may be `original` or the group, whose retry topic must not return.
+pub(super) fn claim(
+    meta: &Arc<Meta>,
+    watch: Watch<'_>,
+    original: &Topic,
+    group: &str,
+    kind: RetryKind,
+) -> Attempt<Option<Arc<Topic>>> {
+    let Some(fenced) = watch.confirm() else { return Ok(None) };
     let (topics, config) = (&meta.topics, meta.config());
     let kind = match kind {
         RetryKind::None if config.enable_retry_topic_v2 => RetryKind::V2,
@@ -94,7 +104,7 @@ pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: Retry
     let topic = topics.select(&name).map_or_else(|| topics.ensure(&name, queues, false, 0), Ok)?;
     let is_wide_enough = topic.config().read_queue_nums >= queues;
     if is_wide_enough && topics.wait_of(&topic) == TopicWait::None && is_pop_owner(&topic, group) {
-        return Ok(topic);
+        return Ok(Some(topic));
     }
     set_pop_owner(meta, &name, group, true);
     if !is_wide_enough {
@@ -105,12 +115,13 @@ pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: Retry
     for queue_id in (0..queues).filter(|queue_id| meta.offsets.query(group, &name, *queue_id).is_none()) {
         meta.offsets.commit(group, &name, queue_id, 0);
     }
+    drop(fenced);
     let (sender, written) = mpsc::channel();
     topics.when_written(meta.after_routes(move |outcome| drop(sender.send(outcome))));
     let outcome =
         written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(Refusal::system_error(timeout)));
     outcome.map_err(|cause| format!("the retry topic {name} is not on disk yet: {cause}"))?;
-    Ok(topic)
+    Ok(Some(topic))
 }
 
 /// Whether a message in one of a group's retry topics is that group's.

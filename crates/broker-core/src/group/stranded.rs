@@ -8,6 +8,7 @@ use rocketmq_codec::body::MessageRequestMode;
 use rocketmq_codec::message::RetryKind;
 use rocketmq_codec::message::properties::{self, name};
 
+use super::deletion_fence::Watch;
 use super::gaps::Gap;
 use super::{Groups, retries};
 use crate::clients::consumers::Reading;
@@ -45,6 +46,7 @@ pub(crate) fn round(groups: &Groups) -> Attempt<Duration> {
 
 fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
     let (meta, Reading { group, topics, declares_pop, has_popped }) = (&groups.writer.meta, reading);
+    let watch = groups.deletions.watch();
     let Some(pulled) = meta.topics.select(&names::retry_topic(group)) else { return Ok(false) };
     let is_read = topics.iter().any(|topic| topic == pulled.name());
     if *declares_pop {
@@ -61,10 +63,15 @@ fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
             };
             properties::remove(text, name::RETRY_TOPIC);
             properties::set(text, name::ORIGIN_GROUP, group);
-            let retries = retries::claim(meta, &original, group, RetryKind::None)?;
-            Ok(Some((retries.name().to_owned(), retries::queue_for(&meta.config(), &original, origin, None))))
+            let queue_id = retries::queue_for(&meta.config(), &original, origin, None);
+            let retries = retries::claim(meta, watch, &original, group, RetryKind::None)?;
+            Ok(retries.map(|retries| (retries.name().to_owned(), queue_id)))
         };
-        return if is_read && prioritized.is_empty() { Ok(false) } else { move_from(groups, group, &pulled, &to_pops) };
+        return if is_read && prioritized.is_empty() {
+            Ok(false)
+        } else {
+            move_from(groups, watch, group, &pulled, &to_pops)
+        };
     }
     let mut has_more = false;
     for topic in topics.iter().filter(|_| is_read && pulled.config().read_queue_nums > 0) {
@@ -79,7 +86,7 @@ fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
             let pops =
                 *has_popped && meta.request_modes.get(&meta.config(), group, topic).mode == MessageRequestMode::Pop;
             if !pops && groups.check_read(group, topic, None).is_ok() {
-                has_more |= move_from(groups, group, &popped, &to_pulls)?;
+                has_more |= move_from(groups, watch, group, &popped, &to_pulls)?;
             }
         }
     }
@@ -87,7 +94,13 @@ fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
 }
 
 /// Copies before it commits, so that a crash or a reader in between can only duplicate a message. Returns whether more are left.
-fn move_from(groups: &Groups, group: &str, source: &Topic, destination: Destination<'_>) -> Attempt<bool> {
+fn move_from(
+    groups: &Groups,
+    watch: Watch<'_>,
+    group: &str,
+    source: &Topic,
+    destination: Destination<'_>,
+) -> Attempt<bool> {
     let (writer, topic, mut buffer, mut has_more) = (&*groups.writer, source.name(), Vec::new(), false);
     let (store, meta) = (&writer.store, &writer.meta);
     for queue in store.queues_of(topic) {
@@ -118,7 +131,10 @@ fn move_from(groups: &Groups, group: &str, source: &Topic, destination: Destinat
             }
             next = entry.queue_offset + 1;
         }
-        delivery.commit()?;
+        let Some(fenced) = watch.confirm() else { return Ok(true) };
+        delivery.store()?;
+        drop(fenced);
+        writer.waiters.wake_arrived(&mut buffer);
         if committed == Some(next) {
             continue;
         }

@@ -42,7 +42,7 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
     }
     let (mut ticket, mut expired, mut numbers) = (Ticket::default(), Vec::new(), 0..);
     for same_topic in acks.chunk_by(|a, b| (&a.consumer_group, &a.topic) == (&b.consumer_group, &b.topic)) {
-        let mut handles = Vec::new();
+        let (mut handles, mut first_handles) = (Vec::new(), Vec::new());
         for (ack, number) in same_topic.iter().zip(&mut numbers) {
             let first = handles.len();
             let retry = ack.retry.parse().map_err(invalid_handle)?;
@@ -57,16 +57,13 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
                 queue_offset,
                 physical_offset: None,
             }));
-            if handles
-                .get(first)
-                .is_some_and(|handle| ack::has_expired(call.core, &ack.consumer_group, &ack.topic, handle))
-            {
-                expired.push(number.to_string());
-            }
+            first_handles.extend((first < handles.len()).then_some((number, first)));
         }
         // As Apache's broker does, it skips messages that no longer exist.
-        ticket =
-            ticket.and(ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?.0);
+        let acked = ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?;
+        let too_late = first_handles.iter().filter(|(_, first)| acked.too_late.contains(first));
+        expired.extend(too_late.map(|(number, _)| number.to_string()));
+        ticket = ticket.and(acked.ticket);
     }
     acknowledge(call, ticket, |frame| {
         // An extension: the entries that came too late. Java's client would take an error for all of them.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
-use rocketmq_codec::request_code::{ACK_MESSAGE, CHANGE_MESSAGE_INVISIBLETIME, POP_MESSAGE};
+use rocketmq_codec::request_code::{ACK_MESSAGE, CHANGE_MESSAGE_INVISIBLETIME, DELETE_SUBSCRIPTIONGROUP, POP_MESSAGE};
 use rocketmq_codec::response_code::{POLLING_TIMEOUT, PULL_NOT_FOUND};
 use serde_json::json;
 
@@ -34,9 +34,13 @@ struct Pop {
 
 pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
     create_topic(client, TOPIC, 2, "")?;
-    set_group(client, &json!({"groupName": GROUP, "retryMaxTimes": 999}))?;
+    create_group(client)?;
     let (ledger, (done, invisible_until_ms, next_offsets)) = (Ledger::new(TOPIC, 2), Default::default());
     Ok(Box::new(Pop { ledger, is_orderly: random::one_in(4), done, invisible_until_ms, next_offsets }))
+}
+
+fn create_group(client: &mut Client) -> Attempt {
+    set_group(client, &json!({"groupName": GROUP, "retryMaxTimes": 999}))
 }
 
 impl Pop {
@@ -121,6 +125,12 @@ fn handle_of(response: &Frame, record: &MessageRecord<'_>) -> String {
 
 impl Workload for Pop {
     fn step(&mut self, client: &mut Client) -> Attempt {
+        if random::one_in(20) {
+            // The group keeps its offsets, and with them its messages in flight and its retries.
+            trace!("deletes its group");
+            client.call(DELETE_SUBSCRIPTIONGROUP, &[("groupName", &GROUP)], &[])?;
+            return create_group(client);
+        }
         if random::one_in(2) {
             return self.pop(client, false);
         }

@@ -12,6 +12,7 @@ mod carry;
 mod in_flight;
 mod record;
 mod replay;
+mod revival;
 mod revive;
 mod revive_log;
 
@@ -23,6 +24,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
 use rocketmq_store::{ReadOffsets, StoreError};
 
+use super::deletion_fence::DeletionFence;
 use super::gaps::Gaps;
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
@@ -80,6 +82,7 @@ pub(crate) struct Receipt {
 pub(crate) struct Checkpoints {
     writer: Arc<Writer>,
     gaps: Arc<Gaps>,
+    deletions: Arc<DeletionFence>,
     /// `None` unless the broker is writable. Held over each append, so that memory changes in the order of the log.
     state: Mutex<Option<State>>,
 }
@@ -111,6 +114,11 @@ impl State {
         (earliest..).find(|time| !is_used(*time)).unwrap_or(earliest)
     }
 
+    fn is_open(&self, source: &SourceName, handle: &ReceiptHandle<'_>) -> bool {
+        let open = self.in_flight.find(source, handle.start_offset, handle.pop_time);
+        open.is_some_and(|(_, open)| open.pending_among(std::iter::once(handle.queue_offset)) != 0)
+    }
+
     fn check_room(&self) -> Result<(), Refusal> {
         if self.in_flight.len() < limits::MAX_OPEN_CHECKPOINTS {
             return Ok(());
@@ -124,8 +132,8 @@ impl State {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(writer: Arc<Writer>, gaps: Arc<Gaps>) -> Self {
-        Self { writer, gaps, state: Mutex::default() }
+    pub(crate) fn new(writer: Arc<Writer>, gaps: Arc<Gaps>, deletions: Arc<DeletionFence>) -> Self {
+        Self { writer, gaps, deletions, state: Mutex::default() }
     }
 
     /// Rebuilds the open checkpoints from the revive topic, unless that is done. Blocks.
@@ -205,15 +213,24 @@ impl Checkpoints {
 
     /// Whether the message of a handle is still in flight under it.
     pub(crate) fn is_open(&self, source: &SourceName, handle: &ReceiptHandle<'_>) -> bool {
-        self.lock().is_ok_and(|state| {
-            let open = state.in_flight.find(source, handle.start_offset, handle.pop_time);
-            open.is_some_and(|(_, open)| open.pending_among(std::iter::once(handle.queue_offset)) != 0)
-        })
+        self.lock().is_ok_and(|state| state.is_open(source, handle))
     }
 
     /// Ends messages. Consecutive handles of one checkpoint share a record; those of no open checkpoint are ignored.
-    pub(crate) fn ack(&self, acks: &[(SourceName, ReceiptHandle<'_>)]) -> Result<Ticket, Refusal> {
+    /// `too_late` gets the index of each whose invisible time has passed and whose message has left flight.
+    pub(crate) fn ack(
+        &self,
+        acks: &[(SourceName, ReceiptHandle<'_>)],
+        mut too_late: impl FnMut(usize),
+    ) -> Result<Ticket, Refusal> {
         let mut state = self.lock()?;
+        // Under the same lock as the write, or a revival could come between this answer and the ack.
+        let now_ms = self.writer.clock.now_ms();
+        for (index, (source, handle)) in acks.iter().enumerate() {
+            if handle.visible_at() <= now_ms && !state.is_open(source, handle) {
+                too_late(index);
+            }
+        }
         self.store_with_acks(&mut state, Records::new(&self.writer), acks, None)
     }
 

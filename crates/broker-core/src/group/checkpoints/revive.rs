@@ -1,33 +1,23 @@
-//! The revive service: copies messages whose invisible time has passed to their group's retry topic (`PopReviveService#reviveRetry`), and
-//! keeps the revive topic short.
+//! The revive service: finds the messages whose invisible time has passed, and keeps the revive topic short (`PopReviveService.java`).
 
-use std::collections::{BTreeSet, HashMap};
-use std::ops::Range;
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rocketmq_codec::message::RetryKind;
-use rocketmq_codec::message::properties::{self, name};
 use rocketmq_env::Unparker;
 use rocketmq_store::{MessageStore, StoreError};
 
 use super::carry::carry_forward;
-use super::in_flight::{InFlight, PopCheckpoint, SourceName};
+use super::in_flight::{InFlight, PopCheckpoint};
 use super::replay::{Scope, has_timers, read_log};
+use super::revival::revive;
 use super::{Checkpoints, State, uptime_ms};
-use crate::group::gaps::Gap;
-use crate::group::{attempts, limits, retries};
-use crate::message::batch::InnerMessage;
-use crate::message::failure;
-use crate::message::origin::Origin;
 use crate::message::queue_entries::first_offset_from;
-use crate::names;
-use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
+use crate::pipeline::delivery::CHUNK;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 
-/// How often progress is committed; also the delay before a failed revival is retried.
+/// How often progress is committed.
 const INTERVAL_MS: i64 = 1_000;
 /// Revivals that are due within this time share a round.
 const MIN_PAUSE_MS: i64 = 5;
@@ -60,6 +50,7 @@ impl Reviver {
         let now_ms = uptime_ms(writer);
         // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
         let replayed_ms = timers_reached_ms(writer);
+        let watch = checkpoints.deletions.watch();
         let due = {
             let State { log, in_flight, reviver_wakes_ms, .. } = &mut *checkpoints.lock()?;
             *reviver_wakes_ms = 0;
@@ -73,7 +64,7 @@ impl Reviver {
             });
             due
         };
-        let revived = revive(&checkpoints, &due);
+        let revived = revive(&checkpoints, watch, &due);
         let mut state = checkpoints.lock()?;
         if now_ms >= self.next_upkeep_ms {
             let has_more = carry_forward(writer, &mut state)?;
@@ -123,117 +114,6 @@ fn timers_reached_ms(writer: &Writer) -> i64 {
     let behind_ms = writer.clock.now_ms() - delivered_ms;
     // Wall time and uptime may be rounded a millisecond apart.
     if behind_ms > 0 { now_ms - behind_ms - 1 } else { now_ms }
-}
-
-/// Copies the messages of due checkpoints, and then closes those. It holds no lock while it reads and wakes consumers.
-fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attempt {
-    let writer = &*checkpoints.writer;
-    let (mut remaining, mut buffer, mut outcome) = (due.iter().peekable(), Vec::new(), Ok(()));
-    while remaining.peek().is_some() {
-        let (mut delivery, mut copied) = (Delivery::new(writer), Vec::new());
-        while let Some(checkpoint) = remaining.next_if(|_| !delivery.is_full()) {
-            let before = delivery.batch.records.len();
-            match copy_messages(checkpoints, &mut delivery, checkpoint, &mut buffer) {
-                Ok(()) => copied.push(checkpoint.clone()),
-                // One group's failure must not hold up the others.
-                Err(error) => {
-                    delivery.batch.records.truncate(before);
-                    checkpoints.lock()?.in_flight.reschedule(checkpoint, uptime_ms(writer) + INTERVAL_MS);
-                    outcome = Err(error);
-                }
-            }
-        }
-        // A pop needs this lock too, so it cannot take a copy while the original is still in flight. That message would
-        // count twice toward the group's lag and limits, and once even after its acknowledgement.
-        let closed = {
-            let mut state = checkpoints.lock()?;
-            delivery.store()?;
-            count_revivals(writer, &copied);
-            checkpoints.close(&mut state, &copied)
-        };
-        writer.waiters.wake_arrived(&mut buffer);
-        let freed: BTreeSet<_> =
-            copied.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
-        freed.into_iter().for_each(|group| limits::wake_limited(writer, group));
-        closed?;
-    }
-    outcome
-}
-
-fn count_revivals(writer: &Writer, revived: &[PopCheckpoint]) {
-    for PopCheckpoint { source, pending, .. } in revived {
-        let SourceName { group, topic, .. } = &source.name;
-        if let Some(topic) = writer.meta.topics.select(names::pop_origin(topic, group).0) {
-            let count = pending.count_ones().into();
-            topic.stats().count_group(group, |group| _ = group.revivals.fetch_add(count, Ordering::Relaxed));
-        }
-    }
-}
-
-fn copy_messages(
-    Checkpoints { writer, gaps, .. }: &Checkpoints,
-    delivery: &mut Delivery<'_>,
-    checkpoint: &PopCheckpoint,
-    buffer: &mut Vec<u8>,
-) -> Attempt {
-    let Writer { store, meta, .. } = &**writer;
-    let SourceName { group, topic, queue_id } = &checkpoint.source.name;
-    let (origin, retry) = names::pop_origin(topic, group);
-    let Some(original) = meta.topics.select(origin) else {
-        checkpoint.offsets(checkpoint.pending).for_each(|_| delivery.drop_message(origin, "the topic was deleted"));
-        return Ok(());
-    };
-    let retry_topic = retries::claim(meta, &original, group, retry)?;
-    let mut expired: Vec<Range<i64>> = Vec::new();
-    for offset in checkpoint.offsets(checkpoint.pending) {
-        let entries = store.entries(topic, *queue_id, offset, 1)?;
-        let Some(entry) = entries.first().filter(|entry| entry.queue_offset == offset) else {
-            if offset < store.max_offset(topic, *queue_id)? {
-                let start = expired.pop_if(|last| last.end == offset).map_or(offset, |last| last.start);
-                expired.push(start..offset + 1);
-            } else {
-                delivery.drop_message(origin, "the popped message was deleted before its invisible time had passed");
-            }
-            continue;
-        };
-        let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else { continue };
-        let copied = Origin::of(&message);
-        let is_foreign = retry != RetryKind::None && !retries::is_for(message.properties.as_bytes(), topic, group);
-        if is_foreign || copied.is_purged(store, entry.physical_offset) {
-            continue;
-        }
-        let retry_queue_id = retries::queue_for(&meta.config(), &original, &copied, Some(*queue_id));
-        if entry.physical_offset < store.wanted_log_start() {
-            delivery.batch.records.use_disk_reserve();
-        }
-        let mut text = message.properties.to_string();
-        if retry == RetryKind::None || properties::get(&text, name::FIRST_POP_TIME).is_none() {
-            properties::set(&mut text, name::FIRST_POP_TIME, &checkpoint.pop_time.to_string());
-        }
-        properties::set(&mut text, name::ORIGIN_GROUP, group);
-        properties::set(&mut text, name::FIRST_POSITION, &copied.first_position(entry.physical_offset).to_string());
-        if let Some(reason) = checkpoint.failure() {
-            failure::record(&mut text, reason);
-        }
-        let copy = |text| InnerMessage {
-            store_host: meta.advertised().store_host,
-            reconsume_times: attempts::retries_used(topic, message.reconsume_times)
-                .saturating_add((!checkpoint.is_suspended()).into()),
-            ..InnerMessage::of(&message, retry_topic.name(), retry_queue_id, text)
-        };
-        match delivery.add(copy(text)) {
-            // Its properties may leave no room for more.
-            Err(NotAdded::Permanent(_)) => {
-                let mut text = message.properties.to_string();
-                properties::remove(&mut text, name::ORIGIN_GROUP);
-                delivery.deliver(copy(text))?;
-            }
-            Err(NotAdded::Transient(refusal)) => return Err(refusal.into()),
-            Ok(()) => {}
-        }
-    }
-    expired.into_iter().for_each(|offsets| gaps.store_for_members(group, Gap::expired(topic, *queue_id, offsets)));
-    Ok(())
 }
 
 /// At most `limit` checkpoints with an unacknowledged message in the commit log before a position. One that is in the archive

@@ -5,6 +5,7 @@
 
 pub mod discard;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,45 +35,62 @@ use crate::services::runner::Attempt;
 /// # Errors
 /// The error of the first handle that names no message; the others are acknowledged anyway.
 pub fn ack(core: &Core, group: &str, topic: &str, handles: &[ReceiptHandle<'_>]) -> Result<Ticket, Refusal> {
-    let (ticket, invalid) = ack_existing(core, group, topic, handles)?;
+    let Acked { ticket, invalid, .. } = ack_existing(core, group, topic, handles)?;
     invalid.map_or(Ok(ticket), Err)
 }
 
-/// As [`ack`], but it fails only if the write does. The refusal of the first invalid handle comes with the ticket.
-pub fn ack_existing(
-    core: &Core,
-    group: &str,
-    topic: &str,
-    handles: &[ReceiptHandle<'_>],
-) -> Result<(Ticket, Option<Refusal>), Refusal> {
+/// The result of [`ack_existing`].
+#[derive(Default)]
+pub struct Acked {
+    /// The ticket of the write.
+    pub ticket: Ticket,
+    /// The refusal of the first handle that names no message.
+    pub invalid: Option<Refusal>,
+    /// The indexes of the handles that came too late: their message is redelivered, or was acknowledged before.
+    pub too_late: BTreeSet<usize>,
+}
+
+/// As [`ack`], but it fails only if the write does.
+pub fn ack_existing(core: &Core, group: &str, topic: &str, handles: &[ReceiptHandle<'_>]) -> Result<Acked, Refusal> {
+    let mut too_late = BTreeSet::new();
     if handles.iter().any(|handle| is_lite(core, group, handle)) {
-        for handle in handles {
+        for (index, handle) in handles.iter().enumerate() {
+            too_late.extend(has_expired(core, group, topic, handle).then_some(index));
             let name = &lite::ack::name_of(core, group, topic, handle)?;
             lite::ack::ack(core, GroupTopic { group, parent: topic, name }, handle)?;
         }
-        return Ok((Ticket::default(), None));
+        return Ok(Acked { too_late, ..Acked::default() });
     }
     core.groups.checkpoints.check_loaded()?;
     core.writer.acks.check_capacity()?;
-    let (mut acks, mut outcome) = (Vec::with_capacity(handles.len()), Ok(()));
+    let (mut acks, mut indexes_of_acks) = (Vec::with_capacity(handles.len()), Vec::with_capacity(handles.len()));
+    let (mut indexes, mut outcome) = (0.., Ok(()));
     for same_queue in handles.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
         let located = locate(core, group, topic, &same_queue[0]);
-        for handle in same_queue {
+        for (handle, index) in same_queue.iter().zip(&mut indexes) {
             let checked = located.clone().and_then(|(source, (min, max))| {
                 // A message that has expired while its consumer worked on it was consumed all the same.
                 let min = if handle.queue_offset < min && is_in_flight(core, group, topic, handle) { 0 } else { min };
                 check_offset(&source, handle, min..max + 1).map(|()| source)
             });
             match checked {
-                Ok(source) if handle.is_orderly() => outcome = outcome.and(ack_orderly(core, &source, handle)),
-                Ok(source) => acks.push((source, *handle)),
-                Err(refusal) => outcome = outcome.and(Err(refusal)),
+                Ok(source) if !handle.is_orderly() => {
+                    acks.push((source, *handle));
+                    indexes_of_acks.push(index);
+                }
+                orderly_or_invalid => {
+                    too_late.extend(has_expired(core, group, topic, handle).then_some(index));
+                    outcome = outcome.and(orderly_or_invalid.and_then(|source| ack_orderly(core, &source, handle)));
+                }
             }
         }
     }
-    let ticket = if acks.is_empty() { Ok(Ticket::default()) } else { core.groups.checkpoints.ack(&acks) };
+    let ticket = match acks.is_empty() {
+        true => Ok(Ticket::default()),
+        false => core.groups.checkpoints.ack(&acks, |at| _ = too_late.insert(indexes_of_acks[at])),
+    };
     wake_limited(&core.writer, group);
-    Ok((ticket?, outcome.err()))
+    Ok(Acked { ticket: ticket?, invalid: outcome.err(), too_late })
 }
 
 /// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. With `suspend` the redelivery does not count
@@ -122,7 +140,7 @@ pub(crate) fn release_returned(core: &Core) -> Attempt<Duration> {
 }
 
 /// Whether an ack comes too late: the message is redelivered, or was acknowledged before.
-pub fn has_expired(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
+fn has_expired(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
     handle.visible_at() <= core.clock.now_ms() && !is_in_flight(core, group, topic, handle)
 }
 

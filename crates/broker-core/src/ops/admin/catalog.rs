@@ -9,7 +9,7 @@ use parking_lot::MutexGuard;
 use rocketmq_codec::Refusal;
 
 use super::copied_deletion::{Verdict, judge, see};
-use super::removal::{remove_groups, remove_topics_before};
+use super::removal::{remove_groups, remove_topics};
 use super::retention::purge_log_before;
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -153,7 +153,8 @@ impl<'a> Catalog<'a> {
         match (item, own) {
             (Item::Topic(name), Some(own)) if !own.is_deleted => match judge(core, name, &own, source, &newest) {
                 Verdict::Delete { spared_from } => {
-                    remove_topics_before(core, std::slice::from_ref(name), spared_from, removed, log)
+                    let fenced = core.groups.deletions.begin_deletion();
+                    remove_topics(core, fenced, std::slice::from_ref(name), spared_from, removed, log)
                 }
                 Verdict::DropBefore(position) if core.writer.check_confirmable().is_ok() => {
                     purge_log_before(core, name, position, log)?;

@@ -190,7 +190,14 @@ mod tests {
         let spared_from = Some(core.store.max_physical_offset());
         send(core);
         change(|then| {
-            removal::remove_topics_before(core, &[TOPIC.to_owned()], spared_from, || (), then);
+            removal::remove_topics(
+                core,
+                core.groups.deletions.begin_deletion(),
+                &[TOPIC.to_owned()],
+                spared_from,
+                || (),
+                then,
+            );
             Ok(())
         });
         assert_eq!(offsets(core), (1, 2));

@@ -21,13 +21,12 @@ const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 /// if one is refused. Calls `then` once the name servers are updated.
 pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), Refusal> {
     check_names(topics, "topic")?;
-    for topic in topics {
-        refuse_system_topic(core, topic)?;
-        core.groups.check_topic_deletion(topic, topics)?;
-    }
+    topics.iter().try_for_each(|topic| refuse_system_topic(core, topic))?;
     core.writer.check_confirmable()?;
     let edit = Edit::begin(core, topics.iter().cloned().map(Item::Topic))?;
-    remove_topics(core, topics, || edit.deleted(false), then);
+    let fenced = core.groups.deletions.begin_deletion();
+    topics.iter().try_for_each(|topic| core.groups.check_topic_deletion(topic, topics))?;
+    remove_topics(core, fenced, topics, None, || edit.deleted(false), then);
     Ok(())
 }
 

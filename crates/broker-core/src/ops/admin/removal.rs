@@ -7,6 +7,7 @@ use rocketmq_codec::Refusal;
 
 use super::reset_offset::save_offsets;
 use crate::context::Core;
+use crate::group::Fenced;
 use crate::meta::creators::Kind;
 use crate::meta::journal::Key;
 use crate::names;
@@ -20,7 +21,7 @@ use crate::services::runner::Attempt;
 #[derive(Clone)]
 pub(super) struct Doomed {
     topics: Vec<String>,
-    /// See [`remove_topics_before`].
+    /// See [`remove_topics`].
     spared_from: Option<i64>,
 }
 
@@ -30,22 +31,18 @@ impl From<Vec<String>> for Doomed {
     }
 }
 
-/// `removed` is called when the topics have left the table, and what it changes is confirmed with that.
-pub(super) fn remove_topics(core: &Arc<Core>, topics: &[String], removed: impl FnOnce(), then: Written) {
-    remove_topics_before(core, topics, None, removed, then);
-}
-
-/// As [`remove_topics`]. A topic that turns out to have messages from the log position `spared_from` on keeps those,
-/// and its queues.
-pub(super) fn remove_topics_before(
+/// `removed` is called when the topics have left the table, and what it changes is confirmed with that. A topic that
+/// turns out to have messages from the log position `spared_from` on keeps those, and its queues.
+pub(super) fn remove_topics(
     core: &Arc<Core>,
+    fenced: Fenced<'_>,
     topics: &[String],
     spared_from: Option<i64>,
     removed: impl FnOnce(),
     then: Written,
 ) {
     let topics = distinct(topics.iter().flat_map(|topic| core.groups.release_topic(topic)));
-    delete_topics(core, Doomed { topics, spared_from }, removed, then);
+    delete_topics(core, fenced, Doomed { topics, spared_from }, removed, then);
 }
 
 /// As [`remove_topics`], for groups.
@@ -56,6 +53,7 @@ pub(super) fn remove_groups(
     removed: impl FnOnce(),
     then: Written,
 ) {
+    let fenced = core.groups.deletions.begin_deletion();
     let retry_topics = distinct(groups.iter().flat_map(|group| core.groups.forget_group(group, clean_offsets)));
     removed();
     let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));
@@ -64,8 +62,10 @@ pub(super) fn remove_groups(
         failed => then(failed),
     });
     if !retry_topics.is_empty() {
-        delete_topics(core, retry_topics.into(), || (), then);
-    } else if clean_offsets {
+        return delete_topics(core, fenced, retry_topics.into(), || (), then);
+    }
+    drop(fenced);
+    if clean_offsets {
         // After a crash, old offsets would skip the first messages of a new group of this name.
         follow_up(core, save_offsets, then);
     } else {
@@ -77,13 +77,14 @@ fn distinct(topics: impl Iterator<Item = String>) -> Vec<String> {
     topics.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn delete_topics(core: &Arc<Core>, doomed: Doomed, removed: impl FnOnce(), then: Written) {
+fn delete_topics(core: &Arc<Core>, fenced: Fenced<'_>, doomed: Doomed, removed: impl FnOnce(), then: Written) {
     for topic in &doomed.topics {
         core.meta.static_topics.delete(topic);
         core.meta.topics.begin_deletion(topic, core.writer.has_controller());
         core.groups.forget_topic(topic);
         core.meta.creators.put(Kind::Topic, topic, None);
     }
+    drop(fenced);
     removed();
     delete_when_written(core, doomed, core.writer.confirmation(), then);
 }

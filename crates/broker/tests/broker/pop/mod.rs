@@ -9,6 +9,7 @@ mod lite;
 mod orderly;
 mod polling;
 mod renewal;
+mod slow_revival;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use rocketmq_codec::response_code::{
     INVALID_PARAMETER, MESSAGE_ILLEGAL, NO_MESSAGE, POLLING_FULL, POLLING_TIMEOUT, PULL_NOT_FOUND,
     SERVICE_NOT_AVAILABLE, SUBSCRIPTION_PARSE_FAILED, SUCCESS, TOPIC_NOT_EXIST,
 };
-use rocketmq_env::{Clock, Clocks, FaultFs, VirtualClock};
+use rocketmq_env::{Clock, Clocks, FaultFs, Fs, VirtualClock};
 
 use crate::support::{Peer, TestBroker, listen, until};
 use client::{Fields, Job, bodies, jobs, pop_fields};
@@ -45,11 +46,16 @@ impl Scene {
     }
 
     fn open(fs: Arc<FaultFs>, clock: Arc<VirtualClock>, settings: &str) -> Self {
+        Self::open_through(fs.process(), fs, clock, settings)
+    }
+
+    /// `process` is the broker's view of `fs`.
+    fn open_through(process: Arc<dyn Fs>, fs: Arc<FaultFs>, clock: Arc<VirtualClock>, settings: &str) -> Self {
         let (directory, mut events) = (Arc::new(tempfile::TempDir::new().unwrap()), Arc::default());
         fs.set_clock(clock.clone());
         let connection_clock = Arc::new(VirtualClock::new(START_MS));
         let clocks = Clocks { messages: clock.clone(), connections: connection_clock.clone() };
-        let server = TestBroker::start_on(directory, fs.process(), clocks, |config| {
+        let server = TestBroker::start_on(directory, process, clocks, |config| {
             *config = BrokerConfigFile::parse(&format!("{COMMON} {settings}").replace(' ', "\n")).unwrap().config;
             events = listen(config);
         });
