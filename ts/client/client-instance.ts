@@ -313,6 +313,11 @@ export class ClientInstance {
     return this.#topicRoutes.update(topic, template)
   }
 
+  /** Fetches a topic's route in the background. `report` gets a failure, unless the shutdown has cut the lookup off. */
+  refreshRoute(topic: string, report: ErrorReporter): void {
+    this.updateTopicRoute(topic).catch((error: unknown) => this.#failed(error, 'refreshing topic routes', report))
+  }
+
   /** A name server announced this topic; fetches its route if a member needs it. */
   topicAppeared(topic: string): void {
     void this.#topicRoutes.refreshIfUsed(topic)
@@ -575,8 +580,8 @@ export class ClientInstance {
     })
   }
 
-  #failed(error: unknown, doing: string): void {
-    if (this.#state === ServiceState.RUNNING) this.report(toError(error), doing)
+  #failed(error: unknown, doing: string, report = this.report): void {
+    if (this.#state === ServiceState.RUNNING) report(toError(error), doing)
   }
 
   #nameServerResponded(address: string): void {

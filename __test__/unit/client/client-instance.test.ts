@@ -177,6 +177,26 @@ describe('the client instance', () => {
     await instance.shutdownIfUnused()
   })
 
+  it('reports a refresh of a route that fails, but none that the shutdown has cut off', async () => {
+    const remoting = new FakeRemoting()
+    const instance = instanceOf(remoting)
+    await instance.start()
+    const reports: string[] = []
+    const failRefresh = async (): Promise<void> => {
+      instance.refreshRoute('T', (_error, doing) => reports.push(doing))
+      await settle()
+    }
+    remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, () => ({ code: 1 }))
+    await failRefresh()
+    assert.deepEqual(reports, ['refreshing topic routes'])
+    remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, () =>
+      instance.shutdownIfUnused().then(() => ({ code: 1 }))
+    )
+    await failRefresh()
+    assert.equal(remoting.closed, true)
+    assert.equal(reports.length, 1)
+  })
+
   it('shares out queues when a broker says that members have changed, and knows no other request', async t => {
     mockTimers(t)
     const remoting = new FakeRemoting()

@@ -4,7 +4,6 @@ import type { ClientInstance, FollowersInner } from '../../client/client-instanc
 import { clientRegistry } from '../../client/client-registry.js'
 import { ClientStatus } from '../../client/client-status.js'
 import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
-import { toError } from '../../errors.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 
@@ -134,8 +133,8 @@ export class Followers implements FollowersInner {
     followed.timer = timers.setTimeout(() => {
       followed.pause.grow()
       this.#lookUpLater(topic, followed)
-      this.instance.updateTopicRoute(topic).catch((error: unknown) => {
-        for (const { status } of followed.readers) status.report(toError(error), 'refreshing topic routes')
+      this.instance.refreshRoute(topic, (error, doing) => {
+        for (const { status } of followed.readers) status.report(error, doing)
       })
     }, pauseMs)
   }

@@ -52,7 +52,8 @@ export class TopicWatch {
     try {
       queues = await this.#fetch(topic)
     } catch (error) {
-      this.#report(toError(error), `looking up the queues of topic ${topic}`)
+      // A shutdown cuts off the lookups that are in flight.
+      if (this.#timer !== undefined) this.#report(toError(error), `looking up the queues of topic ${topic}`)
       return
     }
     const text = queues.map(mq => mq.key).join()

@@ -524,9 +524,7 @@ export class PopReceiver implements Popping {
         `receiving topic ${topic} from ${instance.routes.masterAddress(source.brokerName) ?? source.brokerName}`
       )
     }
-    if (error instanceof RouteError) {
-      instance.updateTopicRoute(topic).catch((thrown: unknown) => report(toError(thrown), 'refreshing topic routes'))
-    }
+    if (error instanceof RouteError) instance.refreshRoute(topic, report)
     if (this.error !== undefined) this.#sink.failed?.(this.error)
   }
 

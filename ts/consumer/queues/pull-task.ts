@@ -283,9 +283,7 @@ export class PullTask implements QueueReader {
   #masterMissing(): void {
     const { instance, report } = this.#context
     this.#failed(instance.brokerNotExist(instance.routes.brokerNameOf(this.#mq)))
-    instance
-      .updateTopicRoute(this.#mq.topic)
-      .catch((error: unknown) => report(toError(error), 'refreshing topic routes'))
+    instance.refreshRoute(this.#mq.topic, report)
   }
 
   #responded(batch: PulledBatch, slave: boolean, isProbe: boolean): void {

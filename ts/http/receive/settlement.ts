@@ -2,7 +2,7 @@
 import { outcomeOfError } from '../../client/send/outcome.js'
 import { ExpiredError, Receipts, UnchangedError, UnconfirmedError } from '../../consumer/pop/receipts.js'
 import type { Delivery } from '../../consumer/pop/receipts.js'
-import { BrokerError, RocketMQError, toError } from '../../errors.js'
+import { BrokerError, RocketMQError } from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { Brokers } from '../brokers.js'
 import { Problem, problemOf } from '../problem.js'
@@ -50,9 +50,7 @@ export class Settlement {
     if (this.#isRefreshing) return
     this.#isRefreshing = true
     const { instance, status } = this.#brokers
-    instance
-      .updateTopicRoute(this.#place.topic)
-      .catch(error => status.report(toError(error), 'refreshing topic routes'))
+    instance.refreshRoute(this.#place.topic, status.report)
   }
 }
 
