@@ -57,7 +57,7 @@ pub(crate) struct Groups {
     contested: ContestedFilters,
     pub(crate) crashes: CrashCounts,
     pub(crate) deferred: Deferred,
-    pub(crate) deletions: Arc<DeletionFence>,
+    pub(crate) deletion_fence: Arc<DeletionFence>,
     pub(crate) gaps: Arc<Gaps>,
     limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
@@ -69,13 +69,13 @@ pub(crate) struct Groups {
 impl Groups {
     pub(crate) fn new(writer: &Arc<Writer>, clients: &Arc<Clients>, filters: ConfigFile) -> Self {
         let expiry_ms = writer.meta.config().channel_expired_timeout;
-        let (gaps, deletions) = (Arc::new(Gaps::new(Arc::clone(writer))), Arc::default());
+        let (gaps, deletion_fence) = (Arc::new(Gaps::new(Arc::clone(writer))), Arc::default());
         Self {
             writer: Arc::clone(writer),
             clients: Arc::clone(clients),
-            checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer), Arc::clone(&gaps), Arc::clone(&deletions))),
+            checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer), Arc::clone(&gaps), Arc::clone(&deletion_fence))),
             gaps,
-            deletions,
+            deletion_fence,
             mover: Mutex::default(),
             contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
             claims: Claims::default(),

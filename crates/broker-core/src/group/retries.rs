@@ -12,13 +12,14 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{RecordParts, RetryKind};
 
-use super::deletion_fence::Watch;
+use super::deletion_fence::Fenced;
 use crate::config::BrokerConfig;
 use crate::message::origin::Origin;
 use crate::meta::Meta;
 use crate::meta::attributes::POP_GROUPS;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
+use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 
 const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,15 +85,16 @@ pub(super) fn queue_for(config: &BrokerConfig, original: &Topic, origin: &Origin
 /// The topic for a group's POP retries of `original`, once it has a route and is on disk with its owner: pops would not find the copies otherwise.
 /// `kind` is that of the topic from which the messages were read. Blocks.
 ///
-/// Returns `None` if something was deleted since `watch`: that may be `original` or the group, whose retry topic must not return.
+/// The caller has checked under `fenced` that the messages still exist, or this would bring back a deleted retry topic. The lock
+/// is released before the wait.
 pub(super) fn claim(
-    meta: &Arc<Meta>,
-    watch: Watch<'_>,
+    writer: &Writer,
+    fenced: Fenced<'_>,
     original: &Topic,
     group: &str,
     kind: RetryKind,
-) -> Attempt<Option<Arc<Topic>>> {
-    let Some(fenced) = watch.confirm() else { return Ok(None) };
+) -> Attempt<Arc<Topic>> {
+    let Writer { meta, store, .. } = writer;
     let (topics, config) = (&meta.topics, meta.config());
     let kind = match kind {
         RetryKind::None if config.enable_retry_topic_v2 => RetryKind::V2,
@@ -104,8 +106,10 @@ pub(super) fn claim(
     let topic = topics.select(&name).map_or_else(|| topics.ensure(&name, queues, false, 0), Ok)?;
     let is_wide_enough = topic.config().read_queue_nums >= queues;
     if is_wide_enough && topics.wait_of(&topic) == TopicWait::None && is_pop_owner(&topic, group) {
-        return Ok(Some(topic));
+        return Ok(topic);
     }
+    // A shared topic may still have the retries of a deleted group or topic of the same name.
+    let skips_stored = pop_topics(meta, group, original.name()).all(|(own, _)| own.name() != name);
     set_pop_owner(meta, &name, group, true);
     if !is_wide_enough {
         topics.edit(&name, |config| (config.read_queue_nums, config.write_queue_nums) = (queues, queues));
@@ -113,15 +117,17 @@ pub(super) fn claim(
     }
     // The lag of the retry topic shows from now on.
     for queue_id in (0..queues).filter(|queue_id| meta.offsets.query(group, &name, *queue_id).is_none()) {
-        meta.offsets.commit(group, &name, queue_id, 0);
+        let offset = if skips_stored { store.max_offset(&name, queue_id)? } else { 0 };
+        meta.offsets.commit(group, &name, queue_id, offset);
     }
+    let topic = topics.find(&name)?;
     drop(fenced);
     let (sender, written) = mpsc::channel();
     topics.when_written(meta.after_routes(move |outcome| drop(sender.send(outcome))));
     let outcome =
         written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(Refusal::system_error(timeout)));
     outcome.map_err(|cause| format!("the retry topic {name} is not on disk yet: {cause}"))?;
-    Ok(Some(topic))
+    Ok(topic)
 }
 
 /// Whether a message in one of a group's retry topics is that group's.

@@ -2,13 +2,13 @@
 //! to the other, or a replay to a group on the 5.x SDKs, would leave them unread. Our POP members read both, but only the
 //! second has an order by priority, so the retries of priority topics move for them too.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::body::MessageRequestMode;
 use rocketmq_codec::message::RetryKind;
 use rocketmq_codec::message::properties::{self, name};
 
-use super::deletion_fence::Watch;
 use super::gaps::Gap;
 use super::{Groups, retries};
 use crate::clients::consumers::Reading;
@@ -23,7 +23,7 @@ use crate::services::runner::Attempt;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Changes the properties of a copy, and returns its topic and its queue. `None` leaves the message and all later ones where they are.
-type Destination<'a> = &'a dyn Fn(&Origin<'_>, &mut String) -> Attempt<Option<(String, i32)>>;
+type Destination<'a> = &'a dyn Fn(&Origin<'_>, &mut String) -> Attempt<Option<(Arc<Topic>, i32)>>;
 
 /// The topics whose retries a group's pops leave in its pull retry topic, for this service to move.
 pub(crate) fn prioritized_topics(groups: &Groups, Reading { topics, declares_pop, .. }: &Reading) -> Vec<String> {
@@ -46,32 +46,30 @@ pub(crate) fn round(groups: &Groups) -> Attempt<Duration> {
 
 fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
     let (meta, Reading { group, topics, declares_pop, has_popped }) = (&groups.writer.meta, reading);
-    let watch = groups.deletions.watch();
     let Some(pulled) = meta.topics.select(&names::retry_topic(group)) else { return Ok(false) };
     let is_read = topics.iter().any(|topic| topic == pulled.name());
     if *declares_pop {
         let prioritized = prioritized_topics(groups, reading);
         let to_pops = |origin: &Origin<'_>, text: &mut String| {
-            let original = meta.topics.select(origin.topic()).filter(|original| original.name() != pulled.name());
             if is_read && !prioritized.iter().any(|topic| topic == origin.topic()) {
                 return Ok(None);
             }
+            let fenced = groups.deletion_fence.lock();
+            if !meta.topics.is_current(&pulled) || meta.groups.get(group).is_none() {
+                return Ok(None);
+            }
+            let original = meta.topics.select(origin.topic()).filter(|original| original.name() != pulled.name());
             let Some(original) = original else {
                 // No pop could ever return it.
                 let letters = meta.topics.ensure(&names::dlq_topic(group), names::DLQ_QUEUES, false, 0)?;
-                return Ok(Some((letters.name().to_owned(), 0)));
+                return Ok(Some((letters, 0)));
             };
             properties::remove(text, name::RETRY_TOPIC);
             properties::set(text, name::ORIGIN_GROUP, group);
             let queue_id = retries::queue_for(&meta.config(), &original, origin, None);
-            let retries = retries::claim(meta, watch, &original, group, RetryKind::None)?;
-            Ok(retries.map(|retries| (retries.name().to_owned(), queue_id)))
+            Ok(Some((retries::claim(&groups.writer, fenced, &original, group, RetryKind::None)?, queue_id)))
         };
-        return if is_read && prioritized.is_empty() {
-            Ok(false)
-        } else {
-            move_from(groups, watch, group, &pulled, &to_pops)
-        };
+        return if is_read && prioritized.is_empty() { Ok(false) } else { move_from(groups, group, &pulled, &to_pops) };
     }
     let mut has_more = false;
     for topic in topics.iter().filter(|_| is_read && pulled.config().read_queue_nums > 0) {
@@ -79,14 +77,14 @@ fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
             properties::remove(text, name::ORIGIN_GROUP);
             properties::set(text, name::RETRY_TOPIC, topic);
             meta.topics.inherit_retention(&pulled, topic);
-            Ok(Some((pulled.name().to_owned(), 0)))
+            Ok(meta.topics.select(pulled.name()).map(|current| (current, 0)))
         };
         for (popped, _) in retries::pop_topics(meta, group, topic) {
             // Java's push consumer declares the same type for both, and pops only if the broker says so.
             let pops =
                 *has_popped && meta.request_modes.get(&meta.config(), group, topic).mode == MessageRequestMode::Pop;
             if !pops && groups.check_read(group, topic, None).is_ok() {
-                has_more |= move_from(groups, watch, group, &popped, &to_pulls)?;
+                has_more |= move_from(groups, group, &popped, &to_pulls)?;
             }
         }
     }
@@ -94,13 +92,7 @@ fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
 }
 
 /// Copies before it commits, so that a crash or a reader in between can only duplicate a message. Returns whether more are left.
-fn move_from(
-    groups: &Groups,
-    watch: Watch<'_>,
-    group: &str,
-    source: &Topic,
-    destination: Destination<'_>,
-) -> Attempt<bool> {
+fn move_from(groups: &Groups, group: &str, source: &Arc<Topic>, destination: Destination<'_>) -> Attempt<bool> {
     let (writer, topic, mut buffer, mut has_more) = (&*groups.writer, source.name(), Vec::new(), false);
     let (store, meta) = (&writer.store, &writer.meta);
     for queue in store.queues_of(topic) {
@@ -115,7 +107,7 @@ fn move_from(
         if committed.unwrap_or(min) >= max || is_in_flight().is_some() {
             continue;
         }
-        let mut delivery = Delivery::new(writer);
+        let (mut delivery, mut used) = (Delivery::new(writer), vec![Arc::clone(source)]);
         for entry in store.entries(topic, queue_id, next, CHUNK)? {
             if delivery.is_full() {
                 break;
@@ -126,12 +118,16 @@ fn move_from(
             {
                 let mut text = message.properties.to_string();
                 let Some((target, target_queue)) = destination(&Origin::of(&message), &mut text)? else { break };
-                let copy = InnerMessage::of(&message, &target, target_queue, text);
+                let copy = InnerMessage::of(&message, target.name(), target_queue, text);
                 delivery.deliver(InnerMessage { store_host: meta.advertised().store_host, ..copy })?;
+                used.push(target);
             }
             next = entry.queue_offset + 1;
         }
-        let Some(fenced) = watch.confirm() else { return Ok(true) };
+        let fenced = groups.deletion_fence.lock();
+        if !used.iter().all(|topic| meta.topics.is_current(topic)) {
+            return Ok(true);
+        }
         delivery.store()?;
         drop(fenced);
         writer.waiters.wake_arrived(&mut buffer);

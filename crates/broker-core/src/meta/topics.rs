@@ -159,6 +159,11 @@ impl TopicConfigManager {
         (self.select(topic).map(|topic| topic.config.clone()), self.unfinished.lock().contains(topic))
     }
 
+    /// Whether a topic has been neither changed nor deleted since this version was selected.
+    pub(crate) fn is_current(&self, version: &Arc<Topic>) -> bool {
+        self.table.read().get(version.name()).is_some_and(|current| Arc::ptr_eq(current, version))
+    }
+
     /// Whether the topic exists.
     pub fn contains(&self, topic: &str) -> bool {
         self.table.read().contains_key(topic)

@@ -57,7 +57,8 @@ impl<'w> Delivery<'w> {
         self.batch.records.byte_len() > CHUNK_BYTES
     }
 
-    /// Reads a message that waits in `topic`. One that is missing or damaged is dropped.
+    /// Reads a message that waits in `topic`. One that is missing or damaged is dropped. One that was purged since the caller
+    /// found it is no loss to report.
     pub(crate) fn read<'r>(
         &mut self,
         topic: &str,
@@ -65,7 +66,7 @@ impl<'w> Delivery<'w> {
         buffer: &'r mut Vec<u8>,
     ) -> Result<Option<MessageRecord<'r>>, Refusal> {
         let record = read_record(&self.writer.store, physical_offset, buffer)?.filter(|record| record.topic == topic);
-        if record.is_none() {
+        if record.is_none() && physical_offset >= self.writer.store.cutoff(topic) {
             self.drop_message(topic, "the record is missing from the commit log or damaged; run `store verify`");
         }
         Ok(record)

@@ -82,7 +82,7 @@ pub(crate) struct Receipt {
 pub(crate) struct Checkpoints {
     writer: Arc<Writer>,
     gaps: Arc<Gaps>,
-    deletions: Arc<DeletionFence>,
+    deletion_fence: Arc<DeletionFence>,
     /// `None` unless the broker is writable. Held over each append, so that memory changes in the order of the log.
     state: Mutex<Option<State>>,
 }
@@ -132,8 +132,8 @@ impl State {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(writer: Arc<Writer>, gaps: Arc<Gaps>, deletions: Arc<DeletionFence>) -> Self {
-        Self { writer, gaps, deletions, state: Mutex::default() }
+    pub(crate) fn new(writer: Arc<Writer>, gaps: Arc<Gaps>, deletion_fence: Arc<DeletionFence>) -> Self {
+        Self { writer, gaps, deletion_fence, state: Mutex::default() }
     }
 
     /// Rebuilds the open checkpoints from the revive topic, unless that is done. Blocks.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::RetryKind;
@@ -9,13 +10,14 @@ use rocketmq_codec::message::properties::{self, name};
 use smol_str::SmolStr;
 
 use super::in_flight::{PopCheckpoint, SourceName};
+use super::revive_log::Records;
 use super::{Checkpoints, State, uptime_ms};
-use crate::group::deletion_fence::Watch;
 use crate::group::gaps::Gap;
 use crate::group::{attempts, limits, retries};
 use crate::message::batch::InnerMessage;
 use crate::message::failure;
 use crate::message::origin::Origin;
+use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::delivery::{Delivery, NotAdded};
 use crate::pipeline::writer::Writer;
@@ -26,46 +28,43 @@ const RETRY_MS: i64 = 1_000;
 
 /// Copies the messages of due checkpoints, and closes those. It holds no lock while it reads and wakes consumers, so
 /// messages may be acknowledged or deleted meanwhile. The checkpoints that it leaves open are due in the next round.
-pub(super) fn revive(checkpoints: &Checkpoints, watch: Watch<'_>, due: &[PopCheckpoint]) -> Attempt {
+pub(super) fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attempt {
     let writer = &*checkpoints.writer;
     let (mut remaining, mut buffer, mut outcome) = (VecDeque::from(due.to_vec()), Vec::new(), Ok(()));
     while !remaining.is_empty() {
-        let (mut copies, mut copied) = (Copies::new(writer), Vec::new());
+        let mut copies = Copies::new(checkpoints);
         while !copies.delivery.is_full()
             && let Some(checkpoint) = remaining.pop_front()
         {
             let before = copies.delivery.batch.records.len();
-            match copies.add(&checkpoint, watch, &mut buffer) {
-                Ok(()) => copied.push(checkpoint),
-                // One group's failure must not hold up the others.
-                Err(error) => {
-                    copies.delivery.batch.records.truncate(before);
-                    checkpoints.lock()?.in_flight.reschedule(&checkpoint, uptime_ms(writer) + RETRY_MS);
-                    outcome = Err(error);
-                }
+            // One group's failure must not hold up the others.
+            if let Err(error) = copies.add(&checkpoint, &mut buffer) {
+                copies.delivery.batch.records.truncate(before);
+                checkpoints.lock()?.in_flight.reschedule(&checkpoint, uptime_ms(writer) + RETRY_MS);
+                outcome = Err(error);
             }
         }
-        let Some(fenced) = watch.confirm() else { return outcome };
+        let fenced = checkpoints.deletion_fence.lock();
         // Pops and acks need this lock too. So no acknowledged message is copied, and no copy is popped while its
         // original still counts toward the group's lag and limits.
         let mut state = checkpoints.lock()?;
-        if !copied.iter().all(|checkpoint| is_unchanged(&state, checkpoint)) {
-            // Only the others are copied again, so that a stream of late acks cannot hold them up forever.
-            let unchanged = copied.into_iter().filter(|checkpoint| is_unchanged(&state, checkpoint));
-            remaining = unchanged.chain(remaining).collect();
+        let is_valid = |Copied { checkpoint, retry_topic }: &&Copied| {
+            is_unchanged(&state, checkpoint) && retry_topic.iter().all(|topic| writer.meta.topics.is_current(topic))
+        };
+        let valid: Vec<_> = copies.copied.iter().filter(is_valid).map(|copied| copied.checkpoint.clone()).collect();
+        if valid.len() < copies.copied.len() {
+            // Only these are copied again, so that a stream of late acks or deletions cannot hold them up forever.
+            remaining = valid.into_iter().chain(remaining).collect();
             continue;
         }
-        copies.delivery.store()?;
-        copies.gaps.into_iter().for_each(|(group, gap)| checkpoints.gaps.store_for_members(&group, gap));
-        count_revivals(writer, &copied);
-        let closed = checkpoints.close(&mut state, &copied);
+        copies.store(&mut state)?;
+        count_revivals(writer, &valid);
         drop((state, fenced));
 
         writer.waiters.wake_arrived(&mut buffer);
         let freed: BTreeSet<_> =
-            copied.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
+            valid.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
         freed.into_iter().for_each(|group| limits::wake_limited(writer, group));
-        closed?;
     }
     outcome
 }
@@ -85,44 +84,84 @@ fn count_revivals(writer: &Writer, revived: &[PopCheckpoint]) {
     }
 }
 
+/// A checkpoint whose messages were read.
+struct Copied {
+    checkpoint: PopCheckpoint,
+    /// Where the copies go; `None` if the messages are dropped.
+    retry_topic: Option<Arc<Topic>>,
+}
+
 /// Copies that are not stored yet. Dropping them stores and reports nothing.
-struct Copies<'w> {
-    writer: &'w Writer,
-    delivery: Delivery<'w>,
-    /// The messages that retention has deleted, each with its group.
+struct Copies<'c> {
+    checkpoints: &'c Checkpoints,
+    delivery: Delivery<'c>,
+    copied: Vec<Copied>,
+    /// The messages that retention or a purge has deleted, each with its group.
     gaps: Vec<(SmolStr, Gap)>,
 }
 
-impl<'w> Copies<'w> {
-    fn new(writer: &'w Writer) -> Self {
-        Self { writer, delivery: Delivery::new(writer), gaps: Vec::new() }
+impl<'c> Copies<'c> {
+    fn new(checkpoints: &'c Checkpoints) -> Self {
+        Self { checkpoints, delivery: Delivery::new(&checkpoints.writer), copied: Vec::new(), gaps: Vec::new() }
     }
 
-    fn add(&mut self, checkpoint: &PopCheckpoint, watch: Watch<'_>, buffer: &mut Vec<u8>) -> Attempt {
-        let Writer { store, meta, .. } = self.writer;
-        let delivery = &mut self.delivery;
+    /// Stores the copies and closes their checkpoints in one append. Between two, the broker could lose its role, and the
+    /// next master would revive the messages again.
+    fn store(self, State { log, in_flight, .. }: &mut State) -> Attempt {
+        let Checkpoints { writer, gaps, .. } = self.checkpoints;
+        self.gaps.into_iter().for_each(|(group, gap)| gaps.store_for_members(&group, gap));
+        let revived = || self.copied.iter().map(|copied| &copied.checkpoint);
+        let mut records = Records::after(writer, self.delivery);
+        for PopCheckpoint { source, start_offset, pop_time, .. } in revived() {
+            if let Some((revive_queue, open)) = in_flight.find(&source.name, *start_offset, *pop_time) {
+                records.ack(log, revive_queue, open, open.pending)?;
+            }
+        }
+        log.skip(&records.store()?);
+        for PopCheckpoint { source, start_offset, pop_time, .. } in revived() {
+            in_flight.end(&source.name, *start_offset, *pop_time, u32::MAX);
+        }
+        Ok(())
+    }
+
+    /// Adds nothing for a checkpoint that has changed since it was found due.
+    fn add(&mut self, checkpoint: &PopCheckpoint, buffer: &mut Vec<u8>) -> Attempt {
+        let (writer, delivery) = (&*self.checkpoints.writer, &mut self.delivery);
+        let Writer { store, meta, .. } = writer;
         let SourceName { group, topic, queue_id } = &checkpoint.source.name;
         let (origin, retry) = names::pop_origin(topic, group);
+        let fenced = self.checkpoints.deletion_fence.lock();
+        if !is_unchanged(&*self.checkpoints.lock()?, checkpoint) {
+            return Ok(());
+        }
         let Some(original) = meta.topics.select(origin) else {
             checkpoint.offsets(checkpoint.pending).for_each(|_| delivery.drop_message(origin, "the topic was deleted"));
+            self.copied.push(Copied { checkpoint: checkpoint.clone(), retry_topic: None });
             return Ok(());
         };
-        // Without a topic, the watch will not be confirmed either.
-        let Some(retry_topic) = retries::claim(meta, watch, &original, group, retry)? else { return Ok(()) };
+        let retry_topic = retries::claim(writer, fenced, &original, group, retry)?;
         let mut expired: Vec<Range<i64>> = Vec::new();
+        let mut expire = |offset| {
+            let start = expired.pop_if(|last| last.end == offset).map_or(offset, |last| last.start);
+            expired.push(start..offset + 1);
+        };
         for offset in checkpoint.offsets(checkpoint.pending) {
             let entries = store.entries(topic, *queue_id, offset, 1)?;
             let Some(entry) = entries.first().filter(|entry| entry.queue_offset == offset) else {
                 if offset < store.max_offset(topic, *queue_id)? {
-                    let start = expired.pop_if(|last| last.end == offset).map_or(offset, |last| last.start);
-                    expired.push(start..offset + 1);
+                    expire(offset);
                 } else {
                     delivery
                         .drop_message(origin, "the popped message was deleted before its invisible time had passed");
                 }
                 continue;
             };
-            let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else { continue };
+            let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else {
+                if entry.physical_offset < store.cutoff(topic) {
+                    expire(offset);
+                }
+                continue;
+            };
             let copied = Origin::of(&message);
             let is_foreign = retry != RetryKind::None && !retries::is_for(message.properties.as_bytes(), topic, group);
             if is_foreign || copied.is_purged(store, entry.physical_offset) {
@@ -159,6 +198,7 @@ impl<'w> Copies<'w> {
             }
         }
         self.gaps.extend(expired.into_iter().map(|offsets| (group.clone(), Gap::expired(topic, *queue_id, offsets))));
+        self.copied.push(Copied { checkpoint: checkpoint.clone(), retry_topic: Some(retry_topic) });
         Ok(())
     }
 }

@@ -50,7 +50,6 @@ impl Reviver {
         let now_ms = uptime_ms(writer);
         // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
         let replayed_ms = timers_reached_ms(writer);
-        let watch = checkpoints.deletions.watch();
         let due = {
             let State { log, in_flight, reviver_wakes_ms, .. } = &mut *checkpoints.lock()?;
             *reviver_wakes_ms = 0;
@@ -64,7 +63,7 @@ impl Reviver {
             });
             due
         };
-        let revived = revive(&checkpoints, watch, &due);
+        let revived = revive(&checkpoints, &due);
         let mut state = checkpoints.lock()?;
         if now_ms >= self.next_upkeep_ms {
             let has_more = carry_forward(writer, &mut state)?;

@@ -177,7 +177,16 @@ pub(super) struct Stored {
 
 impl<'w> Records<'w> {
     pub(super) fn new(writer: &'w Writer) -> Self {
-        Self { writer, delivery: Delivery::new(writer), revive_queues: Vec::new() }
+        Self::after(writer, Delivery::new(writer))
+    }
+
+    /// Its records follow these messages in the same append.
+    pub(super) fn after(writer: &'w Writer, mut delivery: Delivery<'w>) -> Self {
+        // Consumers have to be able to drain a broker whose disk is nearly full. Messages have a rule of their own.
+        if delivery.batch.records.is_empty() {
+            delivery.batch.records.use_disk_reserve();
+        }
+        Self { writer, delivery, revive_queues: Vec::new() }
     }
 
     pub(super) fn checkpoint(
@@ -309,18 +318,15 @@ impl<'w> Records<'w> {
 
     /// Appends the records. It wakes no waiter, so the caller may hold locks.
     pub(super) fn store(mut self) -> Result<Stored, Refusal> {
-        let batch = &mut self.delivery.batch;
-        if batch.records.is_empty() {
+        if self.delivery.batch.records.is_empty() {
             // A repeated ack must not be confirmed before the first one is durable.
             return Ok(Stored {
                 ticket: self.writer.ticket(self.writer.store.max_physical_offset()),
                 offsets: Vec::new(),
             });
         }
-        // Consumers have to be able to drain a broker whose disk is nearly full.
-        batch.records.use_disk_reserve();
-        let ticket = self.writer.append(batch)?;
-        let offset_of = |(index, revive_queue)| Some((revive_queue, batch.records.outcome(index)?.queue_offset));
+        let (ticket, batch) = (self.delivery.store()?, &self.delivery.batch);
+        let offset_of = |(index, revive_queue)| Some((revive_queue, batch.outcome(index)?.queue_offset));
         Ok(Stored { ticket, offsets: self.revive_queues.into_iter().filter_map(offset_of).collect() })
     }
 }

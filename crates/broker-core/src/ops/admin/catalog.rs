@@ -153,7 +153,7 @@ impl<'a> Catalog<'a> {
         match (item, own) {
             (Item::Topic(name), Some(own)) if !own.is_deleted => match judge(core, name, &own, source, &newest) {
                 Verdict::Delete { spared_from } => {
-                    let fenced = core.groups.deletions.begin_deletion();
+                    let fenced = core.groups.deletion_fence.lock();
                     remove_topics(core, fenced, std::slice::from_ref(name), spared_from, removed, log)
                 }
                 Verdict::DropBefore(position) if core.writer.check_confirmable().is_ok() => {

@@ -192,7 +192,7 @@ mod tests {
         change(|then| {
             removal::remove_topics(
                 core,
-                core.groups.deletions.begin_deletion(),
+                core.groups.deletion_fence.lock(),
                 &[TOPIC.to_owned()],
                 spared_from,
                 || (),

@@ -24,7 +24,7 @@ pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), 
     topics.iter().try_for_each(|topic| refuse_system_topic(core, topic))?;
     core.writer.check_confirmable()?;
     let edit = Edit::begin(core, topics.iter().cloned().map(Item::Topic))?;
-    let fenced = core.groups.deletions.begin_deletion();
+    let fenced = core.groups.deletion_fence.lock();
     topics.iter().try_for_each(|topic| core.groups.check_topic_deletion(topic, topics))?;
     remove_topics(core, fenced, topics, None, || edit.deleted(false), then);
     Ok(())

@@ -53,7 +53,7 @@ pub(super) fn remove_groups(
     removed: impl FnOnce(),
     then: Written,
 ) {
-    let fenced = core.groups.deletions.begin_deletion();
+    let fenced = core.groups.deletion_fence.lock();
     let retry_topics = distinct(groups.iter().flat_map(|group| core.groups.forget_group(group, clean_offsets)));
     removed();
     let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));

@@ -137,6 +137,21 @@ fn deleting_a_topic_or_a_group_ends_its_messages_in_flight() {
 }
 
 #[test]
+fn a_shared_retry_topic_keeps_the_retries_of_a_deleted_topic_and_group_from_their_successors() {
+    let mut scene = Scene::start("");
+    scene.succeed(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], r#"{"groupName":"CG_T"}"#);
+    scene.send(&["old"]);
+    scene.peer.pop(&[]);
+    scene.advance(30_000);
+    until("the message is revived", || scene.peer.backlog() == (1, 0));
+    scene.succeed(DELETE_TOPIC_IN_BROKER, &[("topic", "T")], "");
+    scene.succeed(DELETE_SUBSCRIPTIONGROUP, &[("groupName", "CG"), ("cleanOffset", "true")], "");
+    scene.send(&["new"]);
+    assert_eq!(bodies(&scene.peer.pop(&[])), ["new"]);
+    assert_eq!(bodies(&scene.revived_after(30_000, 0)), ["new"]);
+}
+
+#[test]
 fn metrics_count_messages_in_flight_as_lag() {
     let mut scene = Scene::start("metricsExporterType=PROM metricsPromExporterPort=0");
     scene.send(&["a", "b", "c"]);
