@@ -100,7 +100,8 @@ fn prometheus_reads_what_pulls_were_answered_and_how_long_they_waited() {
     assert_eq!(consumer.pull("T", 0, 7, "*").code, response_code::PULL_OFFSET_MOVED);
     pull_and_wait(&mut consumer, "0", "1", "*", "60000");
     clock.advance(Duration::from_secs(2));
-    consumer.send("T", 0, b"second", "");
+    // Not on the consumer's connection, where the responses to the pull and the send may come in either order.
+    server.connect().send("T", 0, b"second", "");
     until("the pull is measured", || server.get("/metrics").contains(r#"is_long_polling="true""#));
     let page = server.get("/metrics");
     let value = |part: &str, response: &str, is_held: bool| {
