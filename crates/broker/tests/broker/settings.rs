@@ -146,17 +146,8 @@ fn a_new_topic_or_group_needs_no_room_for_all_others() {
     let (faults, directory) = (FaultFs::new(), Arc::new(TempDir::new().unwrap()));
     let (server, events) = start_in(&directory, &faults);
     let mut peer = server.connect();
-    let others: Vec<u8> = (0..300)
-        .flat_map(|number| {
-            let fields = crate::support::send_fields("", "0", "");
-            let topic = format!("Other{number}");
-            let fields: Vec<_> =
-                fields.into_iter().map(|(key, value)| (key, if key == "b" { &*topic } else { value })).collect();
-            peer.frame(request_code::SEND_MESSAGE_V2, &fields, b"x")
-        })
-        .collect();
-    peer.write(&others);
-    (0..300).for_each(|_| assert_eq!(peer.receive().code, response_code::SUCCESS));
+    // They get no messages, because the flush of their queues would take the little room that is left below.
+    (0..300).for_each(|number| make_topic(&mut peer, &format!("Other{number}"), 1, 1));
     make_topic(&mut peer, "First", 1, 1);
     assert_eq!(make_group(&mut peer, "FirstGroup"), response_code::SUCCESS);
     faults.set_free_bytes(Some(8 * 512));
