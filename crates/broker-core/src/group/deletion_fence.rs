@@ -1,9 +1,10 @@
 //! Keeps deletions apart from the services that copy messages into retry topics.
 //!
-//! Such a service reads messages and waits for the disk before it stores their copies. Meanwhile a deletion could remove the
-//! retry topic because it is still empty, and the copies would be lost with it. Or it could remove the original topic, and the
-//! copies would outlive that. A deletion must not wait for those reads. So the service takes this lock only to store, and first
-//! checks under it that its topics are [current](crate::meta::topics::TopicConfigManager::is_current).
+//! Such a service reads messages and waits for the disk before it stores their copies. Meanwhile a deletion could
+//! remove the retry topic because it is still empty, and the copies would be lost with it. Or it could remove the
+//! original topic, and the copies would outlive that. A deletion must not wait for those reads. So the service holds
+//! this lock only while it claims a retry topic and while it stores. Before it stores, it checks under the lock that
+//! its topics are [current](crate::meta::topics::TopicConfigManager::is_current).
 
 use parking_lot::{Mutex, MutexGuard};
 

@@ -85,8 +85,8 @@ pub(super) fn queue_for(config: &BrokerConfig, original: &Topic, origin: &Origin
 /// The topic for a group's POP retries of `original`, once it has a route and is on disk with its owner: pops would not find the copies otherwise.
 /// `kind` is that of the topic from which the messages were read. Blocks.
 ///
-/// The caller has checked under `fenced` that the messages still exist, or this would bring back a deleted retry topic. The lock
-/// is released before the wait.
+/// The caller has checked under `fenced` that the messages still exist, or this would bring back a deleted retry
+/// topic. The lock is released before the wait.
 pub(super) fn claim(
     writer: &Writer,
     fenced: Fenced<'_>,

@@ -57,8 +57,8 @@ impl<'w> Delivery<'w> {
         self.batch.records.byte_len() > CHUNK_BYTES
     }
 
-    /// Reads a message that waits in `topic`. One that is missing or damaged is dropped. One that was purged since the caller
-    /// found it is no loss to report.
+    /// Reads a message that waits in `topic`. One that is missing or damaged is dropped. One that was purged since the
+    /// caller found it is no loss to report.
     pub(crate) fn read<'r>(
         &mut self,
         topic: &str,

@@ -105,8 +105,8 @@ impl<'c> Copies<'c> {
         Self { checkpoints, delivery: Delivery::new(&checkpoints.writer), copied: Vec::new(), gaps: Vec::new() }
     }
 
-    /// Stores the copies and closes their checkpoints in one append. Between two, the broker could lose its role, and the
-    /// next master would revive the messages again.
+    /// Stores the copies and closes their checkpoints in one append. Between two, the broker could lose its role, and
+    /// the next master would revive the messages again.
     fn store(self, State { log, in_flight, .. }: &mut State) -> Attempt {
         let Checkpoints { writer, gaps, .. } = self.checkpoints;
         self.gaps.into_iter().for_each(|(group, gap)| gaps.store_for_members(&group, gap));

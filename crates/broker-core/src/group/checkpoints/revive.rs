@@ -1,4 +1,5 @@
-//! The revive service: finds the messages whose invisible time has passed, and keeps the revive topic short (`PopReviveService.java`).
+//! The revive service: finds the messages whose invisible time has passed, and keeps the revive topic short
+//! (`PopReviveService.java`).
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -11,8 +11,8 @@ struct SlowRead {
     _resume: mpsc::Sender<()>,
 }
 
-/// Lets `a`, `b` and `c` expire, and returns while the revive service reads them. The group's retry topic exists, and has
-/// nothing left in it.
+/// Lets `a`, `b` and `c` expire, and returns while the revive service reads them. The group's retry topic exists,
+/// and has nothing left in it.
 fn stalled_revival() -> (Scene, Vec<Job>, SlowRead) {
     let ((stalled, has_stalled), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
     let (fs, trap) = (Arc::<FaultFs>::default(), Arc::new(Mutex::new(None::<(mpsc::Sender<()>, mpsc::Receiver<()>)>)));
