@@ -26,7 +26,7 @@ export type RefusalCause =
   | 'tooLarge'
   /** Apache's proxy has found that a message does not fit the `message.type` of its topic. */
   | 'wrongMessageType'
-  /** Apache's broker gets more sends than it can store. */
+  /** Apache's broker gets more sends than it can store, or a hosted service more than its rate limit allows. */
   | 'overloaded'
   /** The group has `consumeEnable=false`. */
   | 'groupDisabled'
@@ -40,6 +40,7 @@ export interface Refusal {
 }
 
 const SYSTEM_ERROR = 1
+const FLOW_CONTROL = 215
 
 /** For a topic, a group, a user and a policy. */
 const NOT_FOUND_RESPONSE_CODES: ReadonlySet<number> = new Set([17, 26, 3001, 3002])
@@ -64,6 +65,7 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
 export function causeOf({ responseCode, requestCode, remark, fields }: Refusal): RefusalCause | undefined {
   if (NOT_FOUND_RESPONSE_CODES.has(responseCode)) return 'notFound'
   if (fields['cause'] !== undefined) return fields['cause'] as RefusalCause
+  if (responseCode === FLOW_CONTROL) return 'overloaded'
   // Changes of users and policies all fail with one code.
   if (responseCode === SYSTEM_ERROR && requestCode >= 3001 && requestCode <= 3010) {
     if (/^User:.* already exists$|\buser is existed/s.test(remark)) return 'exists'
@@ -113,10 +115,11 @@ export function isPopReadAsPull({ responseCode, remark, fields }: Omit<Refusal, 
 
 const DENIAL_OF_PROXY =
   /^(?:check signature failed|username cannot be null|User:.* (?:is not found|is disabled|has no permission))/
+const DENIAL_OF_PLAIN_ACL = /^(?:[\w.]+\.)?AclException: /
 
-/** Whether Apache's proxy has denied access, which it does with code 1 instead of 16. */
-export function isDenialOfProxy(responseCode: number, remark = ''): boolean {
-  return responseCode === SYSTEM_ERROR && DENIAL_OF_PROXY.test(remark)
+/** Whether access was denied with code 1 instead of 16, as by Apache's proxy or by a broker with `plain_acl.yml`. */
+export function isDenialAsSystemError(responseCode: number, remark = ''): boolean {
+  return responseCode === SYSTEM_ERROR && (DENIAL_OF_PROXY.test(remark) || DENIAL_OF_PLAIN_ACL.test(remark))
 }
 
 /** Why access was refused. */
@@ -149,6 +152,11 @@ export function isUnauthenticated(remark: string): boolean {
   if (remark.includes('has no permission to access')) return false
   const cause = denialOf(remark)?.cause
   return remark.startsWith('authentication failed') || (cause !== undefined && cause !== 'noPermission')
+}
+
+/** The dead-letter topic that a refused pull may not read. Older brokers create those without that permission. */
+export function unreadableDeadLetterTopic(remark: string): string | undefined {
+  return /^the topic\[(%DLQ%.+)\] pulling message is forbidden/.exec(remark)?.[1]
 }
 
 /** How a requester refuses a reply that only asks whether it waits. */

@@ -6,7 +6,7 @@ import { MessageQueue } from '../message/message-queue.js'
 import type { LongLike } from '../message/record.js'
 import type { ExtField, RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { isBefore5 } from '../remoting/version.js'
+import { capabilitiesOf } from '../remoting/capabilities.js'
 import { PermName } from '../route/topic-route-data.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { pause, timers } from '../timers.js'
@@ -111,9 +111,6 @@ export interface EndTransactionHeader {
   readonly bname: string | undefined
 }
 
-/** Older brokers ignore `setZeroIfNotFound` (V5_0_0 of `common/MQVersion.java`). */
-const VERSION_5 = 413
-
 type ExtFields = Record<string, ExtField>
 
 /** The offsets of all groups on a broker, by `topic@group` and queue id. */
@@ -190,7 +187,7 @@ export class BrokerApi {
   ): Promise<{ offset: Long; isExact: boolean }> {
     const code = RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
     const response = await this.invoke(address, code, { ...queueFields(mq), timestamp: timestampMs }, options)
-    return { offset: offsetOf(response, address, code), isExact: !isBefore5(response.version) }
+    return { offset: offsetOf(response, address, code), isExact: capabilitiesOf(response.version).searchesExactly }
   }
 
   /** GET_MAX_OFFSET (30): the offset the next message will get. */
@@ -248,7 +245,7 @@ export class BrokerApi {
     const generation = Number(response.extFields['generation']) || undefined
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return { offset: undefined, generation }
     const offset = offsetOf(response, address, code)
-    const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
+    const isAmbiguous = !zeroIfNotFound && offset.isZero() && !capabilitiesOf(response.version).reportsMissingOffsets
     const isMissing = isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options))
     const { crashes: count } = response.extFields
     const crashes = count === undefined ? undefined : Number(count)
@@ -262,7 +259,8 @@ export class BrokerApi {
     const fields = { consumerGroup, ...queueFields(mq), setZeroIfNotFound: false }
     const response = await this.#queryOffset(address, fields, options)
     if (response.code !== ResponseCode.SUCCESS) return false
-    return response.version >= VERSION_5 || !offsetOf(response, address, RequestCode.QUERY_CONSUMER_OFFSET).isZero()
+    if (capabilitiesOf(response.version).reportsMissingOffsets) return true
+    return !offsetOf(response, address, RequestCode.QUERY_CONSUMER_OFFSET).isZero()
   }
 
   /** The response is a success, or says that there is no offset. */

@@ -1,16 +1,15 @@
+import { type Capabilities, capabilitiesOf } from '../remoting/capabilities.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
-import { copiesListHeader, isBefore5 } from '../remoting/version.js'
 import { encodeHeartbeat } from './heartbeat.js'
 import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
-/** What the broker at the other end of a connection can do. */
-export interface Features {
-  /** A 4.x broker accepts timers, but delivers them at once. */
-  readonly isBefore5: boolean
-  /** See {@link copiesListHeader}. */
-  readonly copiesListHeader: boolean
+/** That of 5.5.0. */
+const OWN_VERSION = 513
+
+/** What the broker at the other end of a connection can do: its row of the table, and this package's extensions. */
+export interface Features extends Capabilities {
   /** Whether it is the remoting port of Apache's proxy. */
   readonly isProxy: boolean
   /** Whether it takes sends that share a frame. */
@@ -29,20 +28,19 @@ export interface Features {
 
 /** The features in the response to a heartbeat. Brokers up to 0.5.0 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
-  const ofApache = {
-    // Some proxies tell no version, and all add their region to each response.
-    isProxy: version === 0 || 'MSG_REGION' in extFields,
-    copiesListHeader: copiesListHeader(version),
-    takesSharedFrames: false,
-    checksOrder: false
-  }
-  if (isBefore5(version)) return { ...ofApache, isBefore5: true, isOwn: false }
+  // Apache's proxy adds its region to each response. Another server without a version may be a proxy too.
+  const hasRegion = 'MSG_REGION' in extFields
+  const capabilities = capabilitiesOf(version, hasRegion)
   const { sharedSends, checksOrder, wireCompression, keepsClaims, maxRetryDelayMs } = extFields
-  if (sharedSends === undefined) return { ...ofApache, isBefore5: false, isOwn: undefined }
+  if (sharedSends === undefined) {
+    const isProxy = hasRegion || version === 0
+    // Every release of ours has sent the version of 5.5.0.
+    const isOwn = capabilities.hasTimers ? undefined : false
+    return { ...capabilities, isProxy, takesSharedFrames: false, checksOrder: false, isOwn }
+  }
   return {
-    isBefore5: false,
+    ...capabilitiesOf(OWN_VERSION),
     isProxy: false,
-    copiesListHeader: false,
     takesSharedFrames: sharedSends === 'true',
     checksOrder: checksOrder === 'true',
     isOwn: true,

@@ -1,12 +1,10 @@
 import { ConnectionError } from '../errors.js'
-import { RequestCode } from '../remoting/request-code.js'
+import { BROKER_PROBE } from '../remoting/old-servers.js'
 import { timers } from '../timers.js'
 import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
 const PROBE_INTERVAL_MS = 1_000
-/** Without a group it has no effect. Any response will do, also a refusal. */
-const PROBE = { code: RequestCode.UNREGISTER_CLIENT, extFields: { clientID: 'probe' } }
 
 interface Probed {
   probeAtMs: number
@@ -71,7 +69,7 @@ export class ServerHealth {
 
   async #probe(address: string, server: Probed, timeoutMs: number): Promise<void> {
     server.probeAtMs = Infinity
-    await this.#remoting.invoke(address, PROBE, idleTimeout(timeoutMs, undefined)).catch(() => undefined)
+    await this.#remoting.invoke(address, BROKER_PROBE, idleTimeout(timeoutMs, undefined)).catch(() => undefined)
     server.probeAtMs = timers.now() + PROBE_INTERVAL_MS
   }
 }

@@ -18,7 +18,7 @@ export type MessageType = (typeof MessageType)[keyof typeof MessageType]
 /** The kind of a message that is sent (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`). */
 export function messageTypeOf(message: Message): MessageType {
   // The second is how Alibaba Cloud's clients delay a message.
-  if (message.delayed || message.getProperty('__STARTDELIVERTIME') !== undefined) return MessageType.Delay_Msg
+  if (message.delayed || specialOf(message, MessageConst.START_DELIVER_TIME) !== undefined) return MessageType.Delay_Msg
   return specialOf(message, MessageConst.TRANSACTION_PREPARED) === 'true'
     ? MessageType.Trans_Msg_Half
     : MessageType.Normal_Msg

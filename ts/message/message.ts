@@ -7,6 +7,7 @@ import { checkLiteTopic } from './lite-topic.js'
 import type { MessageBody } from './serializer.js'
 import { bodyBytes } from './serializer.js'
 import {
+  KEPT_IN_LISTS,
   KEY_SEPARATOR,
   MessageConst,
   NAME_VALUE_SEPARATOR,
@@ -16,7 +17,8 @@ import {
   checkPropertyText,
   encodeProperty,
   isBlank,
-  isPlainText
+  isPlainText,
+  mayConcernServer
 } from './properties.js'
 
 /** Accepts any value, because an application's object may have an unrelated field of the same name. */
@@ -134,7 +136,6 @@ const DELAY_FIELDS: ReadonlyMap<string, DelayName> = new Map([
 const FIELD_OF_DELAY = new Map([...DELAY_FIELDS].map(([field, name]) => [name, field]))
 
 type SpecialName = (typeof MessageConst)[keyof typeof MessageConst]
-const SPECIAL_NAMES: ReadonlySet<string> = new Set(Object.values(MessageConst))
 const NO_ENTRIES: string[] = []
 /** Makes the constructor return an empty message, which is filled as a copy. */
 const BLANK: MessageInit = { topic: '', body: '' }
@@ -148,6 +149,8 @@ export let rawBodyOf: (message: Message) => Buffer | string
 export let entriesOf: (message: Message) => readonly string[]
 /** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
 export let specialOf: (message: Message, name: SpecialName) => string | undefined
+/** Whether it has a property that a server may act on, and might overlook in a list. */
+export let mustGoAlone: (message: Message) => boolean
 /** The fields of a message's init object that may be the application's own: `priority`, and those with {@link adviceFor}. */
 export let jobFieldsOf: (message: Message) => readonly string[] | undefined
 /** A copy without the priority of its init object. A priority that was assigned to the message is deliberate, and stays. */
@@ -567,6 +570,7 @@ export class Message {
       return message.#entries
     }
     specialOf = (message, name) => message.#special(name)
+    mustGoAlone = message => message.#hasSpecial && message.#entries.some(losesMeaningInList)
     jobFieldsOf = message => message.#jobFields
     withoutPriorityField = message => {
       if (message.#jobFields?.includes('priority') !== true) return message
@@ -584,6 +588,11 @@ const MAX_ORDINARY_NAMES = 1_024
 /** The last user properties that were all ordinary and valid. What a message repeats of them needs no check. */
 let lastOrdinary: readonly string[] = NO_ENTRIES
 
+/** @param at its index among alternating names and values */
+function losesMeaningInList(text: string, at: number): boolean {
+  return at % 2 === 0 && !KEPT_IN_LISTS.has(text) && !ordinaryNames.has(text) && mayConcernServer(text)
+}
+
 /** Returns whether the name may mean something to RocketMQ, although users may set it. */
 function checkUserName(name: string, value: string): boolean {
   if (RESERVED_PROPERTIES.has(name))
@@ -591,7 +600,7 @@ function checkUserName(name: string, value: string): boolean {
   if (typeof name !== 'string' || isBlank(name)) throw blankProperty(name, value)
   checkPropertyText('the name of a property', name)
   if (name === MessageConst.DEDUPLICATION_ID) checkDeduplicationId(value)
-  if (SPECIAL_NAMES.has(name)) return true
+  if (mayConcernServer(name)) return true
   if (ordinaryNames.size === MAX_ORDINARY_NAMES) ordinaryNames.clear()
   ordinaryNames.add(name)
   return false

@@ -21,6 +21,8 @@ export const MessageConst = {
   PRIORITY: '_SYS_MSG_PRIORITY_',
   /** The key that messages are ordered by. */
   SHARDING_KEY: '__SHARDINGKEY',
+  /** When a hosted service delivers the message, in epoch milliseconds. Users set it as a property of their own. */
+  START_DELIVER_TIME: '__STARTDELIVERTIME',
   /** The name of the message's lite topic. */
   LITE_TOPIC: '__LITE_TOPIC',
   /** The light queue that a broker has put the message into, and its offset there. A copy must have neither. */
@@ -73,6 +75,28 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
     '__FIRST_POSITION __DEFERRALS __SCHEDULE_CLAIMED'
   ].flatMap(line => line.split(' '))
 )
+
+/** How Apache and the hosted services begin the names of their properties. Users may set some of those. */
+const SERVER_PREFIX = /^(?:__|_SYS_|INNER_|TIMER_)/
+
+/** Whether some server may act on a property of this name. */
+export function mayConcernServer(name: string): boolean {
+  return RESERVED_PROPERTIES.has(name) || SERVER_PREFIX.test(name)
+}
+
+/** The properties of that kind which mean the same in a list. Servers read all others only from a single message. */
+export const KEPT_IN_LISTS: ReadonlySet<string> = new Set([
+  MessageConst.SHARDING_KEY,
+  MessageConst.PRIORITY,
+  MessageConst.UNIQ_KEY,
+  MessageConst.INSTANCE_ID,
+  MessageConst.BUYER_ID,
+  MessageConst.FAILURE,
+  MessageConst.CONTENT_TYPE,
+  MessageConst.EVENT_HEADERS,
+  MessageConst.DEDUPLICATION_ID,
+  MessageConst.DEDUPLICATION
+])
 
 /** How a message was sent over HTTP. */
 const OF_HTTP: ReadonlySet<string> = new Set([MessageConst.CONTENT_TYPE, MessageConst.EVENT_HEADERS])

@@ -1,5 +1,5 @@
+import { capabilitiesOf } from './capabilities.js'
 import { RequestCode } from './request-code.js'
-import { knowsNodeJs } from './version.js'
 
 /** A proxy responds to these itself. To most others it passes on a broker's response, with that broker's version. */
 const NEVER_FORWARDED: ReadonlySet<number> = new Set([RequestCode.GET_ROUTEINFO_BY_TOPIC, RequestCode.HEART_BEAT])
@@ -26,7 +26,7 @@ export class ForeignServers {
   note(address: string, requestCode: number, version: number): boolean {
     if (!NEVER_FORWARDED.has(requestCode)) return false
     const before = this.#knows.get(address)
-    const knows = knowsNodeJs(version)
+    const knows = capabilitiesOf(version).knowsNodeJs
     this.#knows.set(address, knows)
     return knows !== before
   }

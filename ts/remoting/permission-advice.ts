@@ -1,5 +1,6 @@
-import { denialOf } from '../causes.js'
+import { denialOf, unreadableDeadLetterTopic } from '../causes.js'
 import { quoted } from '../errors.js'
+import { asArgument } from '../format.js'
 import { RequestCode } from './request-code.js'
 
 /** The action that a request needs on its topic or group (`@RocketMQAction` of Apache's request headers). Reads need `Get`. */
@@ -56,13 +57,16 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
  *
  * @param accessKey the user that signed the request; undefined when it was not signed
  * @param requestCode of the refused request
- * @returns undefined when the refusal has nothing to do with credentials
+ * @returns undefined if there is none
  */
 export function permissionAdvice(
   remark: string,
   accessKey: string | undefined,
   requestCode: number
 ): string | undefined {
+  const deadLetters = unreadableDeadLetterTopic(remark)
+  if (deadLetters !== undefined)
+    return `allow that with rocketmq-native topics update ${asArgument(deadLetters)} --perm rw`
   const denial = denialOf(remark)
   if (denial?.cause === 'unsigned') return 'the broker requires signed requests: set the option credentials'
   if (accessKey === undefined) return undefined

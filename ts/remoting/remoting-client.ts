@@ -1,4 +1,4 @@
-import { isDenialOfProxy } from '../causes.js'
+import { isDenialAsSystemError } from '../causes.js'
 import {
   AbortedError,
   BusyError,
@@ -16,6 +16,7 @@ import { NativeChannels } from '../native.js'
 import { type CompletionSink, type Failure, CompletionReader, FailureKind } from './completion-reader.js'
 import { ForeignServers } from './foreign-servers.js'
 import { retryAfterGoAway } from './go-away.js'
+import { OldServers } from './old-servers.js'
 import { OnewayProbes, PROBE_TIMEOUT_MS, PROBE_WAITER } from './oneway-probes.js'
 import { PendingPromise } from './pending-promise.js'
 import { PendingPull } from './pending-pull.js'
@@ -76,7 +77,6 @@ const KEEP_ALIVE_MS = 200
 
 /** The channel to one address. */
 class Channel {
-  readonly writer = new SubmissionWriter()
   readonly probes = new OnewayProbes()
   /** The batches of sends that are open. They come after what is in the writer. */
   collecting: Flushable[] = []
@@ -87,7 +87,8 @@ class Channel {
 
   constructor(
     readonly address: string,
-    readonly index: number
+    readonly index: number,
+    readonly writer: SubmissionWriter
   ) {}
 }
 
@@ -126,17 +127,24 @@ export class RemotingClient {
   readonly #templates: [SendTemplateFields, Compressor][] = []
   readonly #credentials: SessionCredentials | undefined
   #credentialsVersion = 0
+  /**
+   * Apache's servers read an empty value of a binary header as null, but 4.8.0 as empty, so no signature of one would
+   * suit them all.
+   */
+  readonly #omitsEmptyFields: boolean
   readonly #tls: TlsRenewal | undefined
   /** Kept to set them again after a panic. */
   #tunnelEntries: string[] = []
   readonly #tunnelAdvice: TunnelAdvice | undefined
   readonly #foreignServers = new ForeignServers()
+  readonly #oldServers = new OldServers()
 
   constructor(options: RemotingClientOptions = {}) {
     const { tls, credentials, rpcHooks, namespaceV2 } = options
     if (rpcHooks !== undefined && rpcHooks.length > 0) this.#hooks = new RPCHooks(rpcHooks)
     if (tls !== undefined) this.#tls = new TlsRenewal(tls)
     this.#credentials = credentials
+    this.#omitsEmptyFields = credentials !== undefined && options.serializeType !== 'JSON'
     if (credentials !== undefined) this.#credentialsVersion = credentialsVersion(credentials)
     this.#namespaceV2 = namespaceV2
     this.#commonFields = namespaceV2 === undefined ? undefined : { nsd: true, ns: namespaceV2 }
@@ -272,12 +280,30 @@ export class RemotingClient {
   }
 
   /**
-   * Sends a request and waits for the response, whatever its code.
+   * Sends a request and waits for the response, whatever its code. A request that an old server would ignore is not
+   * sent, and gets the refusal of a newer one.
    * @throws ConnectionError, TimeoutError, BusyError, AbortedError, ClientStateError
    */
   invoke(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
-    if (!requestTracing.active) return this.#hooked(address, request, options)
-    return traceRequest(address, request, () => this.#hooked(address, request, options))
+    const probe = this.#oldServers.probeBefore(address, request.code)
+    if (probe !== undefined) return this.#invokeAfter(probe, address, request, options)
+    const refusal = this.#oldServers.refusalOf(address, request.code)
+    if (refusal !== undefined) return Promise.resolve(refusal)
+    const fitted = this.#oldServers.fit(address, request)
+    if (!requestTracing.active) return this.#hooked(address, fitted, options)
+    return traceRequest(address, fitted, () => this.#hooked(address, fitted, options))
+  }
+
+  async #invokeAfter(
+    probe: RemotingRequest,
+    address: string,
+    request: RemotingRequest,
+    options: InvokeOptions
+  ): Promise<RemotingCommand> {
+    const startMs = timers.now()
+    await this.invoke(address, probe, options)
+    const spentMs = options.hasIdleTimeout === true ? 0 : Math.floor(timers.now() - startMs)
+    return this.invoke(address, request, { ...options, timeoutMs: Math.max(1, options.timeoutMs - spentMs) })
   }
 
   #hooked(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
@@ -300,6 +326,7 @@ export class RemotingClient {
     this.#tunnelAdvice?.requested(address, code)
     const response = await pending.promise
     this.#tunnelAdvice?.reached(address)
+    this.#oldServers.note(address, response.version)
     if (this.#foreignServers.note(address, code, response.version)) this.#updateLanguages()
     return response
   }
@@ -405,7 +432,7 @@ export class RemotingClient {
     const channel = this.#channels.get(address)
     if (channel) return channel
     if (this.#closed) throw new ClientStateError(`the client is closed, so nothing was sent to ${address}`)
-    const opened = new Channel(address, this.#native.channel(address))
+    const opened = new Channel(address, this.#native.channel(address), new SubmissionWriter(this.#omitsEmptyFields))
     this.#channels.set(address, opened)
     this.#byIndex[opened.index] = opened
     if (this.isForeign(address)) this.#updateLanguages()
@@ -602,6 +629,7 @@ export class RemotingClient {
 
   #onClosed(address: string, reason: string): void {
     this.#tunnelAdvice?.reached(address)
+    this.#oldServers.closed(address)
     if (connectionClosed.hasSubscribers) connectionClosed.publish({ address, reason } satisfies ConnectionClosedEvent)
     this.#closeHandler(address, reason)
   }
@@ -618,7 +646,7 @@ export class RemotingClient {
         const waiter = this.#calls[token]
         if (waiter === undefined) return
         const isRefused =
-          response.code === ResponseCode.NO_PERMISSION || isDenialOfProxy(response.code, response.remark)
+          response.code === ResponseCode.NO_PERMISSION || isDenialAsSystemError(response.code, response.remark)
         waiter.onResponse?.(entry, isRefused ? this.#advised(response, waiter) : response)
         this.#takeIfEnded(token, waiter)
       },

@@ -41,6 +41,9 @@ export class SubmissionWriter {
   #used = 0
   #records = 0
 
+  /** @param omitsEmptyFields whether a header field with an empty value is left out */
+  constructor(readonly omitsEmptyFields = false) {}
+
   /** Records written since the last `reset()`. */
   get records(): number {
     return this.#records
@@ -141,7 +144,7 @@ export class SubmissionWriter {
     let count = 0
     for (const key in fields) {
       const value = fields[key]
-      if (value === undefined) continue
+      if (value === undefined || (value === '' && this.omitsEmptyFields)) continue
       const lengths = this.#skip(8)
       const keyBytes = this.#text(key)
       const valueBytes = this.#text(typeof value === 'string' ? value : String(value))

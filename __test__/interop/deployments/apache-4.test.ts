@@ -1,49 +1,26 @@
 /** Our clients on Apache RocketMQ 4.9. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { Admin, NotSupportedError } from '../../../ts/index.js'
+import { NotSupportedError } from '../../../ts/index.js'
 import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { untilDispatched } from '../../support/clients/topics.js'
-import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
-import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
-import { version4ClassPath } from '../helpers/java-peer.js'
-import { writeFileSync, mkdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { type Apache4, startApache4 } from './apache-4.js'
+import { itDeliversEverySend } from './every-send.js'
 import { itRefusesPop } from './jobs.js'
-import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
+import { PATIENT, createTopic, itSendsAndConsumes } from './messaging.js'
 import { consumerGuarantees } from '../../support/checks/consumer-guarantees.js'
 
 allowInFile(NOT_FOUND)
 
 describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
-  const home = new TemporaryDirectory()
-  let nameServer: ApacheNameServer
-  let broker: ApacheBroker
-  let at: Deployment
+  let at: Apache4
+  before(async () => void (at = await startApache4('4.9.7')))
+  after(() => at?.[Symbol.asyncDispose]())
 
-  before(async () => {
-    // 4.x does not start without these files.
-    mkdirSync(join(home.path, 'conf'))
-    for (const name of ['namesrv', 'broker'])
-      writeFileSync(join(home.path, 'conf', `logback_${name}.xml`), '<configuration/>')
-    const heap = [...SMALL_HEAP, `-Drocketmq.home.dir=${home.path}`, '-cp', await version4ClassPath()]
-    nameServer = await ApacheNameServer.start(heap)
-    broker = await ApacheBroker.start({ heap, nameServerPort: nameServer.port, properties: QUICK_BROKER })
-    at = { nameServerAddress: nameServer.address, admin: new Admin({ ...PATIENT, namesrvAddr: nameServer.address }) }
-    await at.admin.start()
-    // The request fails until the broker has taken its first sample of the rates.
-    const runtime = await until('the runtime information', () => at.admin.brokers.runtime(broker.address))
-    assert.equal(runtime['brokerVersionDesc'], 'V4_9_7')
-  })
-
-  after(async () => {
-    for (const each of [at?.admin, broker, nameServer]) await each?.[Symbol.asyncDispose]()
-    home[Symbol.dispose]()
-  })
-
+  itDeliversEverySend('Old', () => at)
   itSendsAndConsumes('Old', () => at)
   itRefusesPop('Old', () => at, /does not support POP.*upgrade it to RocketMQ 5/)
   describe('consumers', () => consumerGuarantees(() => at))
@@ -65,11 +42,11 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     const { topics, groups } = at.admin
     const topic = await createTopic(at, 'Settings')
     await topics.update(topic, { readQueueNums: 3 })
-    assert.equal((await topics.config(topic, broker.address)).readQueueNums, 3)
+    assert.equal((await topics.config(topic, at.broker.address)).readQueueNums, 3)
     await assert.rejects(topics.update(topic, { attributes: { 'message.type': 'FIFO' } }), NotSupportedError)
     await groups.create('settings')
     await groups.update('settings', { retryMaxTimes: 3 })
-    assert.equal((await groups.config('settings', broker.address))?.retryMaxTimes, 3)
+    assert.equal((await groups.config('settings', at.broker.address))?.retryMaxTimes, 3)
     await assert.rejects(groups.update('settings', { consumeMessageOrderly: true }), NotSupportedError)
     await groups.delete('settings')
     await topics.delete(topic)
@@ -84,7 +61,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     const sentMs = Date.now()
     await until('the next batch is clearly later', () => Date.now() > sentMs + 5)
     await producer.send(batch)
-    await untilDispatched({ brokerPort: broker.port, topic, queues: 1 }, 160)
+    await untilDispatched({ brokerPort: at.broker.port, topic, queues: 1 }, 160)
     const times: number[] = []
     for await (const { storeTimestamp } of at.admin.messages.read(topic)) times.push(storeTimestamp)
     for (const begin of [times[0]!, times[79]! + 1, times[80]!, times[159]! + 1]) {
@@ -100,7 +77,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     const topic = await createTopic(at, 'Resets')
     await using producer = await startProducer(at, { producerGroup: topic, sendMsgTimeout: 20_000 })
     await sendTexts(producer, topic, ['a', 'b'])
-    await untilDispatched({ brokerPort: broker.port, topic, queues: 1 }, 2)
+    await untilDispatched({ brokerPort: at.broker.port, topic, queues: 1 }, 2)
     await Promise.all([groups.create('reset'), groups.create('copy')])
     assert.equal((await offsets.reset('reset', topic, 'end'))[0]?.offset.toNumber(), 2)
     await offsets.clone('reset', 'copy', topic)
@@ -118,7 +95,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
       ['lag -g copy', /^lag 1, fetched \?/m],
       ['topics show Resets', /broker-apache/]
     ] as const) {
-      await using run = cli(...command.split(' '), '-n', nameServer.address)
+      await using run = cli(...command.split(' '), '-n', at.nameServerAddress)
       await run.untilPrinted(expected)
     }
   })

@@ -13,6 +13,7 @@ import { ApacheProxy } from '../helpers/apache-proxy.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
 import { JavaClient } from '../helpers/java-client.js'
 import { version52ClassPath, version53ClassPath } from '../helpers/java-peer.js'
+import { itDeliversEverySend } from './every-send.js'
 import { itRefusesPop, itRunsJobs } from './jobs.js'
 import {
   type Deployment,
@@ -60,6 +61,7 @@ describe('Apache RocketMQ 5.3.1', () => {
 
   describe('directly', { concurrency: true }, () => {
     itSendsAndConsumes('Direct', () => direct)
+    itDeliversEverySend('Direct', () => direct)
     itDeliversTimers('Direct', () => direct)
     itRunsJobs('Direct', () => direct)
 
@@ -94,6 +96,7 @@ describe('Apache RocketMQ 5.3.1', () => {
 
   describe("through the proxy's remoting port", { concurrency: true }, () => {
     itSendsAndConsumes('Proxy', () => proxied)
+    itDeliversEverySend('Proxy', () => proxied, false)
     // It does not take a message with `delayMs` for one of the type DELAY.
     itDeliversTimers('Proxy', () => proxied, { delayTimeSec: 2 })
     itRefusesPop('Proxy', () => proxied, /serves POP only over gRPC, and this port does not speak gRPC/)

@@ -12,6 +12,7 @@ import { until } from '../../support/until.js'
 import { ApacheProxy } from '../helpers/apache-proxy.js'
 import { ApacheBroker, ApacheNameServer } from '../helpers/apache-server.js'
 import { tlsFlags } from '../helpers/secured-flags.js'
+import { itDeliversEverySend } from './every-send.js'
 import { itRefusesPop, itRunsJobs } from './jobs.js'
 import {
   type Deployment,
@@ -86,6 +87,7 @@ describe('an Apache 5.5 cluster', () => {
 
   describe('with ACL 2.0, for a user with Pub and Sub', { concurrency: true }, () => {
     itSendsAndConsumes('App', () => direct)
+    itDeliversEverySend('App', () => direct)
     itDeliversTimers('App', () => direct)
     itRunsJobs('App', () => ({ ...direct, credentials: ROOT }))
 
@@ -131,6 +133,7 @@ describe('an Apache 5.5 cluster', () => {
 
   describe("through the proxy's remoting port", { concurrency: true }, () => {
     itSendsAndConsumes('Proxy', () => proxied)
+    itDeliversEverySend('Proxy', () => proxied)
     itDeliversTimers('Proxy', () => proxied)
     itRefusesPop('Proxy', () => proxied, /serves POP only over gRPC, and this port does not speak gRPC/)
 

@@ -16,6 +16,8 @@ export interface Deployment {
   readonly admin: Admin
   /** Apache's proxy checks the `message.type` of topics, and ends transactions only after a check. */
   readonly isProxy?: true
+  /** Apache's 4.8.0 creates a dead-letter topic that nobody may read. */
+  readonly hidesDeadLetters?: true
 }
 
 /** Settings that keep retries and transaction checks short. */
@@ -134,6 +136,10 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
       else consumer.eachMessage(failTwice)
       await consumer.start()
       await until('it is a dead letter', async () => (await messages.countDeadLetters(topic)) === 1)
+      if (at.hidesDeadLetters) {
+        await assert.rejects(messages.replay(topic), { message: /topics update '?%DLQ%\w+'? --perm rw/ })
+        await at.admin.topics.update(`%DLQ%${topic}`, { perm: 6 })
+      }
       await until(
         'it is tracked as one',
         async () => (await messages.track((await messages.find(topic, msgId))!))[0]?.trackType === 'DEAD_LETTER'

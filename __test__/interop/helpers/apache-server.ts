@@ -90,6 +90,8 @@ export interface ApacheBrokerOptions {
   readonly properties?: BrokerProperties
   /** JVM flags for memory; a small heap by default. */
   readonly heap?: readonly string[]
+  /** Set for a broker of 4.x, whose DLedger binds the same wildcard as its other ports. */
+  readonly isVersion4?: boolean
   /** Keeps Apache's default flush intervals, which tests change to save CPU time. */
   readonly benchmark?: boolean
   /** How to talk to the name server over TLS; plain TCP by default. */
@@ -146,7 +148,8 @@ export class ApacheBroker implements ServerProcess {
       ...options.properties
     })
     const hasDLedger = String(options.properties?.['enableDLegerCommitLog']) === 'true'
-    const main = hasDLedger ? 'DLedgerBroker' : 'org.apache.rocketmq.broker.BrokerStartup'
+    const main =
+      hasDLedger && options.isVersion4 !== true ? 'DLedgerBroker' : 'org.apache.rocketmq.broker.BrokerStartup'
     const server = await startJava(home.path, options.heap ?? SMALL_HEAP, main, config)
     return new ApacheBroker(port, server, storeDirectory, home)
   }

@@ -115,6 +115,11 @@ export function version4ClassPath(): Promise<string> {
   return serversClassPath('peer-4')
 }
 
+/** The class path for the servers of Apache RocketMQ 4.8.0. Only the tests that need it fetch it. */
+export function version48ClassPath(): Promise<string> {
+  return serversClassPath('peer-4.8')
+}
+
 /** The class path for Apache's broker 5.3.1. Only the test that needs it fetches it. */
 export function version53ClassPath(): Promise<string> {
   return serversClassPath('peer-5.3')

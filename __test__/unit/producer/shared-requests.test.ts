@@ -120,7 +120,8 @@ describe('concurrent sends', () => {
   ] as const) {
     it(`keep their own ordering keys on ${server}`, async () => {
       const { remoting, producer } = await newProducer()
-      remoting.answers.set(RequestCode.HEART_BEAT, () => ({ version }))
+      const extFields = version === 0 ? { MSG_REGION: '' } : {}
+      remoting.answers.set(RequestCode.HEART_BEAT, () => ({ version, extFields }))
       await burst(producer, 1)
       await settle()
       await Promise.all([...'aba'].map(key => producer.send({ topic: 'T', body: key, orderingKey: key })))

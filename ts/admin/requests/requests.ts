@@ -21,7 +21,7 @@ import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js
 import { MASTER_ID, PermName, parseClusterInfo } from '../../route/topic-route-data.js'
 import { retryTopicOf } from '../../message/topics.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { isBefore5 } from '../../remoting/version.js'
+import { capabilitiesOf } from '../../remoting/capabilities.js'
 import { whileMasterMoves } from './moving-master.js'
 import { ResponseBody } from './response-body.js'
 import type { RuntimeInfo } from '../servers/runtime-info.js'
@@ -181,7 +181,7 @@ export class AdminRequests {
    * @throws NotSupportedError
    */
   require5x(brokers: readonly BrokerAt[], feature: string): void {
-    const old = brokers.find(({ address }) => isBefore5(this.#versions.get(address) ?? 0))
+    const old = brokers.find(({ address }) => !capabilitiesOf(this.#versions.get(address) ?? 0).hasAttributes)
     if (old !== undefined)
       throw new NotSupportedError(`broker ${old.brokerName} is older than 5.0 and has no ${feature}`)
   }

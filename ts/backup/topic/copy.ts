@@ -45,7 +45,8 @@ export function copyOf(message: MessageExt, topic: string): SendContent {
   for (const [name, value] of stored) if (!DROPPED.has(name)) properties += encodeProperty(name, value)
   if (!holdsFailedMessages(topic)) properties += DELIBERATE_COPY
   // A topic may take this property of the application for a delay, unless the message says that it has waited.
-  if (stored.has('__STARTDELIVERTIME')) properties += encodeProperty('TIMER_OUT_MS', String(message.storeTimestamp))
+  if (stored.has(MessageConst.START_DELIVER_TIME))
+    properties += encodeProperty('TIMER_OUT_MS', String(message.storeTimestamp))
   return {
     topic,
     sysFlag: message.sysFlag & (COMPRESSION_FLAGS | MessageSysFlag.MULTI_TAGS),

@@ -10,6 +10,7 @@ import type { AutoLists } from './auto-lists.js'
 import { contentOfEntry } from './content.js'
 import { ListRequests } from './list-requests.js'
 import type { BrokerBatcher } from './broker-batcher.js'
+import type { RefusedList } from './refused-list.js'
 import { noteChecked, outcomeOf, resultOf } from './response.js'
 import { type SendResult, SendStatus } from './result.js'
 import { Send } from './send.js'
@@ -239,9 +240,10 @@ export class Batch implements RequestWaiter, AbortListener {
     fulfil(recipient!, result)
   }
 
-  onResponse(entry: number, response: RemotingCommand): void {
+  /** @param list set if the response refuses the list that the entry is in */
+  onResponse(entry: number, response: RemotingCommand, list?: RefusedList): void {
     if (this.#outcome !== 'overloaded') this.#outcome = outcomeOf(response)
-    if (entry !== ALL_ENTRIES) return this.takeOut(entry).onResponse(response)
+    if (entry !== ALL_ENTRIES) return this.takeOut(entry).onResponse(response, list)
     const { address } = this
     if (this.#isShared && response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
       // The connection that promised it had ended before this batch left. Nothing was stored.

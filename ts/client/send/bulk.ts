@@ -17,6 +17,8 @@ export class Bulk {
   mayHaveStoredFailed = false
   /** Whether its sends are repeated however often a rate refuses them. */
   waitsForQuota: boolean
+  /** Whether a message of it was stored by itself, which shows that its user may write to its topic. */
+  hasStoredSingle = false
   /** Set once nobody waits for its results. None of its sends is repeated then. */
   isAbandoned = false
   /** Called when {@link hasRoom} may have become true. */

@@ -86,7 +86,24 @@ export function noTimersError(brokerName: string, topic: string): NotSupportedEr
   )
 }
 
-/** The error for a message with a deduplication id whose broker has refused the request for such messages. */
+/** A broker is not known to be safe for the lists that this package makes of `sendBatch()`. They are then split. */
+export class UnsafeListError extends NotSupportedError {
+  constructor(brokerName: string, topic: string) {
+    super(
+      `broker ${brokerName} is too old or not known to be safe for batches, so this one for topic ${topic} was not sent`
+    )
+  }
+}
+
+/** The warning for a list that the application wants, although its broker may lose it. */
+export function lossyListsError(brokerName: string): NotSupportedError {
+  return new NotSupportedError(
+    `broker ${brokerName} is older than 4.9.0, and if it uses DLedger it acknowledges concurrent batches that it never delivers: ` +
+      'leave out autoBatch: true and use sendBatch() in place of send() of an array, or upgrade the broker'
+  )
+}
+
+/** The error for a message with a deduplication id whose broker lacks the request for such messages. */
 export function noDeduplicationError(brokerName: string, topic: string): NotSupportedError {
   return new NotSupportedError(
     `broker ${brokerName} is Apache's or of an earlier release and cannot deduplicate, so it has not stored this message to topic ${topic}: send it without a deduplicationId, or use a current broker of this package`

@@ -31,7 +31,9 @@ export class ListHeaders {
   /** Whether a list with an id has to wait for {@link findQueueType}. */
   lacksQueueType(address: string, topic: string): boolean {
     const features = this.#sender.instance.features.latest(address)
-    return features?.copiesListHeader === true && !features.isBefore5 && !this.#storesWhole.has(`${address} ${topic}`)
+    return (
+      features?.copiesListHeader === true && features.hasAttributes && !this.#storesWhole.has(`${address} ${topic}`)
+    )
   }
 
   /** Calls for one topic and broker share their request. @throws the errors of a request */

@@ -1,4 +1,4 @@
-import { BrokerError, ProtocolError, type RocketMQError, asRocketMQError } from '../../errors.js'
+import { BrokerError, ProtocolError, type RocketMQError, asRocketMQError, isOverRate } from '../../errors.js'
 import { emptyEncoder } from '../../message/batch.js'
 import { nextUniqueCount, uniqueId, uniqueIdHead } from '../../message/message-id.js'
 import { KEY_SEPARATOR, MessageConst, encodeProperty } from '../../message/properties.js'
@@ -98,12 +98,13 @@ export class ListRequests implements RequestWaiter {
       return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(list, result)
     }
     const error = new BrokerError(code, remark, batch.address, sendCodeOf({ ...list.first, batch: true }), extFields)
-    // A broker refuses a whole list for one invalid message too. Ever smaller lists leave that one to fail alone.
-    if (code === ResponseCode.MESSAGE_ILLEGAL || isListRefusal(error)) {
-      this.#batcher.listSupport.noteRefusal(error, list.bytes)
+    const { listSupport } = this.#batcher
+    if (isListRefusal(error)) {
+      listSupport.noteRefusal(error, list.bytes)
       return this.#repeat(list, error)
     }
-    for (const entry of list.entries) batch.onResponse(entry, response)
+    const refused = isAboutTiming(error) ? undefined : listSupport.refusedList(list.entries.length)
+    for (const entry of list.entries) batch.onResponse(entry, response, refused)
   }
 
   onFailed(index: number, error: RocketMQError): void {
@@ -183,6 +184,7 @@ export class ListRequests implements RequestWaiter {
   #stored(list: AutoList, result: SendResult): void {
     const { entries, mq } = list
     const isSplit = result.msgId === ''
+    this.#batcher.listSupport.noteStoredList()
     if (list.isJavaBatch) this.#sender.table.get(mq.topic)?.noteBatch(mq, isSplit)
     if (!isSplit && !list.isLabelled) {
       const text = `topic ${mq.topic} was recreated with queues of type BatchCQ on broker ${mq.brokerName}, where no filter or query finds this message: send it again`
@@ -208,6 +210,13 @@ export class ListRequests implements RequestWaiter {
   #fail({ entries }: AutoList, error: RocketMQError, outcome: Outcome): void {
     for (const entry of entries) this.#batch.takeOut(entry).endAttemptWith(error, outcome)
   }
+}
+
+/** Whether a refusal only says when or where to try again. Single requests would add to the broker's load. */
+function isAboutTiming(error: BrokerError): boolean {
+  const { responseCode, refusalCause } = error
+  if (responseCode === ResponseCode.SYSTEM_BUSY || responseCode === ResponseCode.GO_AWAY) return true
+  return refusalCause === 'overloaded' || refusalCause === 'outOfSequence' || isOverRate(error)
 }
 
 function optional(name: string, value: string | undefined): string {

@@ -2,16 +2,22 @@ import { dropsListResponses } from '../../causes.js'
 import { BrokerError, RocketMQError } from '../../errors.js'
 import { MessageConst, encodeProperty } from '../../message/properties.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
-import { timers } from '../../timers.js'
+import { SOON, timers } from '../../timers.js'
+import type { Features } from '../broker-features.js'
+import type { Bulk } from './bulk.js'
 import { isKeyless, turnKeysOf } from './content.js'
+import { UnsafeListError, lossyListsError } from './failure.js'
 import { FirstBurst } from './first-burst.js'
 import type { Gate } from './gate.js'
+import { RefusedList } from './refused-list.js'
 import type { SendResult } from './result.js'
 import type { Sender } from './sender.js'
 import type { SendContent } from './types.js'
 
-/** An operator may raise the broker's limit, and a list may have been refused for one invalid message. */
+/** An operator may raise the broker's limit. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
+/** A broker that has refused a list and stored its messages may only have recovered meanwhile. Each repeat doubles this. */
+const FIRST_PAUSE_MS = 10_000
 /** For so long after it was last overloaded, a broker that drops the responses to lists gets single sends. */
 const OVERLOAD_MEMORY_MS = 10_000
 /** The properties of a message in a list must leave room for those that are added. */
@@ -22,9 +28,9 @@ const NO_PROPERTIES = Buffer.alloc(0)
 export interface ListRules {
   readonly maxBytes: number
   /**
-   * The encoded properties that Apache's broker adds to a single message, but since 5.3.4 not to those of a list
-   * (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, consumers write no
-   * trace.
+   * The encoded properties that Apache's broker adds to a single message, but with DLedger or since 5.3.4 not to those
+   * of a list (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, consumers
+   * write no trace.
    */
   readonly addedProperties: Buffer
   /**
@@ -36,12 +42,13 @@ export interface ListRules {
 
 /** Whether a request has failed because its list was too large, or because the server takes no lists. */
 export function isListRefusal(error: unknown): boolean {
+  if (error instanceof UnsafeListError) return true
   if (error instanceof BrokerError) return error.refusalCause === 'tooLarge' || takesNoLists(error)
   return error instanceof RocketMQError && isListRefusal(error.cause)
 }
 
 /**
- * Apache's proxy of 5.2.0 misreads the header of a list, so it finds the wrong type or takes its client for too old.
+ * Apache's proxy up to 5.3.2 misreads the header of a list, so it finds the wrong type or takes its client for too old.
  */
 function takesNoLists({ responseCode, requestCode, refusalCause }: BrokerError): boolean {
   if (requestCode !== RequestCode.SEND_BATCH_MESSAGE) return false
@@ -54,9 +61,12 @@ export class ListSupport {
   readonly #sender: Sender
   readonly #brokerName: string
   #refused: { readonly maxBytes: number; readonly untilMs: number } | undefined
+  #pauseMs = FIRST_PAUSE_MS
   #overloadedAtMs: number | undefined
   /** From the last response that has acknowledged a send. */
-  #stored: { readonly regionId: string; readonly traceOn: boolean; readonly properties: Buffer } | undefined
+  #stored: { readonly regionId: string; readonly traceOn: boolean } | undefined
+  /** See {@link ListRules.addedProperties}. */
+  #added: Buffer | undefined
   /**
    * The topics that have taken a message without `keys`. One with compaction refuses such a message only if it is sent
    * by itself. In a list it is acknowledged, and never delivered.
@@ -76,6 +86,35 @@ export class ListSupport {
     return this.#refused?.maxBytes ?? Infinity
   }
 
+  /** The same for the lists of a `sendBatch()`. Until the broker is known, a list may try: {@link allows} stops it. */
+  maxBytesFor(bulk: Bulk): number {
+    const features = this.#features
+    return features === undefined || this.allows(features, bulk) ? this.maxBytes : 0
+  }
+
+  /**
+   * Whether this package may make lists of its own accord.
+   *
+   * @param bulk the `sendBatch()` that they are for, whose messages all have one topic
+   */
+  allows({ lists }: Features, bulk?: Bulk): boolean {
+    const { lists: settings, instance } = this.#sender
+    if (lists === 'safe' || settings?.isAutoBatch === true) return true
+    if (lists !== 'unchecked') return false
+    // A broker that checks permissions refuses every unsigned request. An RPC hook may sign.
+    const isSigned = instance.config.credentials !== undefined || instance.remoting.hasHooks
+    return !isSigned || bulk?.hasStoredSingle === true
+  }
+
+  /** A list leaves that the application has asked for. */
+  warnIfLossy(features: Features | undefined): void {
+    const sender = this.#sender
+    if (features?.lists !== 'lossy' || sender.hasWarnedOfLists) return
+    sender.hasWarnedOfLists = true
+    // Later, because `onError` may send, and the caller is in the middle of a batch.
+    void SOON.then(() => sender.table.status?.report(lossyListsError(this.#brokerName), 'sending a batch'))
+  }
+
   /**
    * Whether a broker that takes no shared frames gets a send in an automatic list.
    *
@@ -93,10 +132,10 @@ export class ListSupport {
   /** What the lists of a new batch have to obey. */
   rulesAt(address: string): ListRules {
     const features = this.#sender.instance.features.latest(address)
-    const addsThemItself = features?.copiesListHeader === true || features?.isOwn === true
+    this.warnIfLossy(features)
     return {
       maxBytes: this.maxBytes,
-      addedProperties: addsThemItself ? NO_PROPERTIES : (this.#stored?.properties ?? NO_PROPERTIES),
+      addedProperties: this.#addedProperties(features),
       separatesKeys: features?.isProxy !== false
     }
   }
@@ -106,7 +145,7 @@ export class ListSupport {
     const { instance, lists, settings } = this.#sender
     if (content.labels === undefined || lists!.isAutoBatch) return undefined
     const features = instance.features.latest(address)
-    if (features?.isOwn === true || this.#knowsEnough(address, content)) return undefined
+    if (this.#getsNoLists(features) || this.#knowsEnough(address, content)) return undefined
     let burst = this.#firstBursts.get(content.topic)
     if (burst === undefined) this.#firstBursts.set(content.topic, (burst = new FirstBurst(address)))
     const { isWaiting } = burst
@@ -144,20 +183,56 @@ export class ListSupport {
     if (burst?.isWaiting === true) burst.end()
   }
 
+  /** The broker has refused an automatic list, and has not said that lists or their size are the cause. */
+  refusedList(messages: number): RefusedList {
+    return new RefusedList(this.#brokerName, messages, () => this.#pause())
+  }
+
+  /** The broker has stored an automatic list. */
+  noteStoredList(): void {
+    this.#pauseMs = FIRST_PAUSE_MS
+  }
+
   /** The broker has refused a list of this size as a whole. */
   noteRefusal(error: BrokerError, listBytes: number): void {
     const maxBytes = takesNoLists(error) ? 0 : Math.min(this.maxBytes, Math.floor(listBytes / 2))
     this.#refused = { maxBytes, untilMs: timers.now() + REFUSAL_MEMORY_MS }
   }
 
+  #pause(): void {
+    // The lists that were in flight together count once.
+    if (this.maxBytes === 0) return
+    this.#refused = { maxBytes: 0, untilMs: timers.now() + this.#pauseMs }
+    this.#pauseMs = Math.min(2 * this.#pauseMs, REFUSAL_MEMORY_MS)
+  }
+
+  get #features(): Features | undefined {
+    const { features, routes } = this.#sender.instance
+    return features.latest(routes.masterAddress(this.#brokerName) ?? '')
+  }
+
+  /** Whether it is known that the broker needs no automatic lists, or must not get any. */
+  #getsNoLists(features: Features | undefined): boolean {
+    return features !== undefined && (features.isOwn === true || !this.allows(features))
+  }
+
   #noteProperties({ regionId, traceOn }: SendResult): void {
     if (regionId === this.#stored?.regionId && traceOn === this.#stored.traceOn) return
+    this.#stored = { regionId, traceOn }
+    this.#added = undefined
+  }
+
+  #addedProperties(features: Features | undefined): Buffer {
+    if (this.#stored === undefined || features === undefined || features.isOwn === true) return NO_PROPERTIES
+    if (this.#added !== undefined) return this.#added
+    // A proxy replaces the broker's switch in a response with its own, which is off by default while the broker's is on.
+    const traceOn = this.#stored.traceOn || features.isProxy
     const cluster = this.#sender.instance.routes.clusterOf(this.#brokerName)
     const text =
-      encodeProperty(MessageConst.MSG_REGION, regionId) +
+      encodeProperty(MessageConst.MSG_REGION, this.#stored.regionId) +
       encodeProperty(MessageConst.TRACE_SWITCH, String(traceOn)) +
       (cluster === undefined ? '' : encodeProperty(MessageConst.CLUSTER, cluster))
-    this.#stored = { regionId, traceOn, properties: Buffer.from(text) }
+    return (this.#added = Buffer.from(text))
   }
 
   get #isOverloaded(): boolean {
@@ -169,12 +244,12 @@ export class ListSupport {
    */
   #knowsEnough(address: string, content: SendContent): boolean {
     const features = this.#sender.instance.features.latest(address)
-    if (this.#stored === undefined || features === undefined || features.isOwn === true) return false
+    if (this.#stored === undefined || features === undefined || this.#getsNoLists(features)) return false
     return !isKeyless(content) || this.#takesKeyless.has(content.topic)
   }
 
   #endIfKnown(burst: FirstBurst): void {
     const features = this.#sender.instance.features.latest(burst.address)
-    if (features !== undefined && (features.isOwn === true || burst.hasStored)) burst.end()
+    if (this.#getsNoLists(features) || (features !== undefined && burst.hasStored)) burst.end()
   }
 }

@@ -26,7 +26,7 @@ export function findMissing(
   const address = instance.routes.masterAddress(table.brokerNameOf(mq))
   if (address === undefined) return () => table.useMaster(mq)
   const isJavaBatch = content.batch || sender.isAutoBatched(content)
-  const needsFeatures = judgesRetry || isJavaBatch || content.timer
+  const needsFeatures = judgesRetry || isJavaBatch || content.timer || content.deduplicationIds !== undefined
   if (!needsFeatures && content.liteTopic === undefined) return undefined
   const { features } = instance
   const known = features.of(address)

@@ -1,6 +1,6 @@
 import { BrokerError } from '../../errors.js'
+import { capabilitiesOf } from '../../remoting/capabilities.js'
 import { ResponseCode, RequestCode } from '../../remoting/request-code.js'
-import { isBefore5 } from '../../remoting/version.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { timers } from '../../timers.js'
 import type { Sender } from './sender.js'
@@ -68,7 +68,8 @@ export class PriorityTopics {
     const { code } = response
     // A send is about to create it, without attributes.
     if (code === ResponseCode.TOPIC_NOT_EXIST) return 'ordinary'
-    if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return isBefore5(response.version) ? 'ordinary' : 'hidden'
+    if (!capabilitiesOf(response.version).hasAttributes) return 'ordinary'
+    if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return 'hidden'
     // A producer needs only `Pub`, and the routes of our brokers tell the type too.
     if (code === ResponseCode.NO_PERMISSION) return (await table.find(topic)).hasPriorities ? 'priority' : 'hidden'
     if (code !== ResponseCode.SUCCESS)

@@ -32,6 +32,9 @@ export const STALL_TIMEOUTS = 5
  */
 const QUOTA_ATTEMPT_MS = 2_250
 
+/** By so much a refusal may take longer than the one before it, besides half of that one's time. */
+const REFUSAL_JITTER_MS = 25
+
 /** How the caller gets the result of a send. */
 export type SendMode = 'promise' | 'callback' | 'oneway'
 
@@ -91,6 +94,11 @@ export function decide(send: Situation): Decision {
 function mayOutlastRate({ hasQueue, retries, leftMs }: Situation): boolean {
   // A later send to the same queue may have been accepted, and must not come first.
   return !hasQueue && retries > 0 && leftMs > QUOTA_ATTEMPT_MS
+}
+
+/** Whether a send with this much time left can await another refusal like one that has taken `refusalMs`. */
+export function leavesTimeToRepeat(leftMs: number, refusalMs: number): boolean {
+  return leftMs > 1.5 * refusalMs + REFUSAL_JITTER_MS
 }
 
 /** @param isListed whether the response code, if there is one, allows another attempt */

@@ -18,6 +18,7 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { SOON, timers } from '../../timers.js'
+import type { Features } from '../broker-features.js'
 import { Admission } from './admission.js'
 import { transmit, wouldJoin } from './attempt.js'
 import type { AutoList } from './auto-lists.js'
@@ -27,7 +28,7 @@ import { isKeyless, isLiteHalf, keyOf, msgIdOf, turnKeysOf } from './content.js'
 import { withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
 import { FailedAttempts } from './failed-attempts.js'
-import { noLiteTransactionsError, noTimersError } from './failure.js'
+import { UnsafeListError, noDeduplicationError, noLiteTransactionsError, noTimersError } from './failure.js'
 import { sendError, turnError, unansweredError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { SendQueue, QueuedSend } from './send-queue.js'
@@ -37,10 +38,11 @@ import { type Outcome, mayBeStored, noteMayBeStored, outcomeOfError } from './ou
 import { Destination } from './destination.js'
 import type { BrokerBatcher } from './broker-batcher.js'
 import type { QuotaWaits } from './quota-waits.js'
+import type { RefusedList } from './refused-list.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { SendMode, Situation } from './retries.js'
-import { attemptTimeoutMs, configuredRetries, decide, kindOf } from './retries.js'
+import { attemptTimeoutMs, configuredRetries, decide, kindOf, leavesTimeToRepeat } from './retries.js'
 import type { Sender } from './sender.js'
 import type { Slot } from './slot.js'
 import { Stall } from './stall.js'
@@ -106,6 +108,12 @@ export class Send implements QueuedSend, AbortListener {
   #attempts: FailedAttempts | undefined
   /** What the retry rule was told after the last of those. */
   #situation: Situation | undefined
+  /** The automatic list that it was refused in, until it has had an attempt by itself at that list's broker. */
+  #refusedIn: RefusedList | undefined
+  /** The broker at which it has last had such an attempt. */
+  #wasAloneAt: string | undefined
+  /** How long its last failed attempt took. */
+  #lastAttemptMs = 0
   #dropsPriority = false
   #isProbe = false
   #gotGoAway = false
@@ -313,6 +321,8 @@ export class Send implements QueuedSend, AbortListener {
   onStored(result: SendResult, wireBytes: number): void {
     if (this.isEnded) return this.#uncount(true)
     const { settings } = this.#sender
+    if (this.#goesAlone) this.#refusedIn!.noteStoredAlone()
+    this.#refusedIn = undefined
     this.#noteLatency()
     this.#plan.trace?.stored(result, wireBytes)
     this.#admission.attemptEnded(true)
@@ -331,7 +341,8 @@ export class Send implements QueuedSend, AbortListener {
     )
   }
 
-  onResponse(response: RemotingCommand): void {
+  /** @param list set if the response refuses the automatic list that it was in */
+  onResponse(response: RemotingCommand, list?: RefusedList): void {
     this.#quotas.noteResponse(this.#content.topic, response)
     const sendStatus = sendStatusOf(response.code)
     if (sendStatus !== undefined) {
@@ -347,7 +358,7 @@ export class Send implements QueuedSend, AbortListener {
     }
     if (isFinal) this.endAttemptWith(error, outcome)
     else if (hasCause(error, 'outOfSequence')) this.#onOutOfSequence(error)
-    else this.onFailed(error, outcome)
+    else this.#onRefused(error, outcome, list)
   }
 
   onFailed(error: RocketMQError, outcome = outcomeOfError(error)): void {
@@ -382,7 +393,12 @@ export class Send implements QueuedSend, AbortListener {
     return this.#deadline.totalMs > this.#deadline.timeoutMs * OVERDUE_SHARE && this.needsTurn
   }
 
+  get #goesAlone(): boolean {
+    return this.#refusedIn !== undefined && this.#refusedIn.brokerName === this.#place.brokerName
+  }
+
   #wouldJoin(list: AutoList, content: SendContent): boolean {
+    if (this.#goesAlone) return false
     // The retry of a message that may be stored is a request of its own.
     if (this.#attempts?.mayBeStored === true || this.#plan.unusualFields !== undefined) return false
     return wouldJoin(this.#batcher, list, content, this.address ?? '', this.#deadline.timeoutMs, this.isBulk)
@@ -410,7 +426,15 @@ export class Send implements QueuedSend, AbortListener {
     const isPaced = this.#isPacedBy(this.#attempts!.last.error)
     // A stream that stops waiting for its quota at a shutdown has no time left for it.
     const leftMs = this.#situation.isPaced && !isPaced ? 0 : this.#situation.leftMs
+    if (this.#wouldBeCutOff) return true
     return decide({ ...this.#situation, mayReorder, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
+  }
+
+  /** Whether its timeout would probably end a repeat in flight, which turns a certain refusal into an unknown outcome. */
+  get #wouldBeCutOff(): boolean {
+    const attempts = this.#attempts!
+    if (this.isBulk || attempts.mayBeStored || attempts.last.outcome !== 'refused') return false
+    return attempts.hasTried(this.#place.brokerName) && !leavesTimeToRepeat(this.#deadline.leftMs, this.#lastAttemptMs)
   }
 
   get #isUnobserved(): boolean {
@@ -427,6 +451,20 @@ export class Send implements QueuedSend, AbortListener {
     if (bulk === undefined) return false
     if (!isOverRate(error)) return hasCause(error, 'overloaded')
     return bulk.waitsForQuota && (bulk.outlastsShutdown || !this.#sender.isClosing)
+  }
+
+  /** A list may be refused for another of its messages, or for being a list. That uses up no retry. */
+  #onRefused(error: RocketMQError, outcome: Outcome, list: RefusedList | undefined): void {
+    const { brokerName } = this.#place
+    if (this.#goesAlone && !hasCause(error, 'overloaded')) {
+      this.#refusedIn = undefined
+      this.#wasAloneAt = brokerName
+    }
+    if (list === undefined || this.isEnded || this.#wasAloneAt === brokerName) return this.onFailed(error, outcome)
+    const isLasting = outcome === 'refused' && !error.retryable
+    if (isLasting || this.#refusedIn === undefined) this.#refusedIn = list
+    if (isLasting) this.#attemptAgain(this.#place.mq!, error)
+    else this.onFailed(error, outcome)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
@@ -555,17 +593,22 @@ export class Send implements QueuedSend, AbortListener {
 
   #attempt(joined: AutoList | undefined): void {
     const sender = this.#sender
-    const { topic, timer } = this.#content
+    const { topic, batch, deduplicationIds } = this.#content
+    const { brokerName } = this.#place
     const mq = this.#place.mq!
     const address = this.address!
     const features = sender.instance.features.of(address)
     if (this.#isGivenUp) return this.#giveUp()
-    if (timer && features?.isBefore5 === true)
-      return this.#attemptFailed(noTimersError(this.#place.brokerName, topic), 'notSent')
+    const unsupported = features && this.#unsupportedBy(features)
+    if (unsupported !== undefined) return this.#attemptFailed(unsupported, 'notSent')
+    if (deduplicationIds !== undefined && features?.brokerIgnoresUnknown === true) {
+      return this.#fail(noDeduplicationError(brokerName, topic))
+    }
     // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
     if (isLiteHalf(this.#content) && features?.isOwn !== true) {
-      return this.#fail(noLiteTransactionsError(this.#place.brokerName, topic))
+      return this.#fail(noLiteTransactionsError(brokerName, topic))
     }
+    if (batch) this.#batcher.listSupport.warnIfLossy(features)
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
     const hasIdleTimeout = this.isBulk || this.mode === 'oneway'
@@ -577,6 +620,15 @@ export class Send implements QueuedSend, AbortListener {
     } catch (error) {
       this.endAttemptWith(asRocketMQError(error), 'notSent')
     }
+  }
+
+  /** Why this broker must not get it, although another one of its topic might. */
+  #unsupportedBy(features: Features): RocketMQError | undefined {
+    const { topic, timer, batch } = this.#content
+    const { bulk } = this.#plan
+    if (timer && !features.hasTimers) return noTimersError(this.#place.brokerName, topic)
+    if (!batch || bulk === undefined || this.#batcher.listSupport.allows(features, bulk)) return undefined
+    return new UnsafeListError(this.#place.brokerName, topic)
   }
 
   #transmit(mq: MessageQueue, address: string, leftMs: number, joined: AutoList | undefined): void {
@@ -604,7 +656,7 @@ export class Send implements QueuedSend, AbortListener {
     this.list = transmit(sender, getsResponse ? this : undefined, {
       mq,
       address,
-      content,
+      content: this.#goesAlone ? { ...content, labels: undefined } : content,
       isBulk: bulk !== undefined,
       signal: this.mode === 'oneway' ? undefined : signal,
       unusual,
@@ -658,6 +710,7 @@ export class Send implements QueuedSend, AbortListener {
     const recognizesRetry = broker?.isOwn === true || failsOver || this.#content.deduplicationIds !== undefined
     const durationMs = timers.now() - this.#attemptStartMs
     const attempt = { brokerName, queueId: mq!.queueId, durationMs, error, outcome, kind, broker, recognizesRetry }
+    this.#lastAttemptMs = durationMs
     this.#stall?.attemptFailed(error, durationMs, this.#isProbe, this.#admission.window)
     if (mayBeStored(outcome)) this.#place.noteArrival()
     this.#attempts?.add(attempt, this.#deadline.totalMs)

@@ -6,6 +6,7 @@ import type { ClientInstance } from '../client-instance.js'
 import { isAdmitted } from './admission.js'
 import { needsOwnRequest } from './attempt.js'
 import type { BackPressure, Charge } from './back-pressure.js'
+import type { Bulk } from './bulk.js'
 import { keyOf, toKeep, turnKeysOf } from './content.js'
 import { DroppedOneways } from './dropped-oneways.js'
 import { SendQueues } from './send-queues.js'
@@ -37,6 +38,8 @@ export class Sender {
   readonly droppedOneways = new DroppedOneways(this)
   /** From now on no send waits for an unavailable broker. */
   isClosing = false
+  /** The warning about lists that a broker may lose is given once. */
+  hasWarnedOfLists = false
   readonly #batchers = new Map<string, BrokerBatcher>()
   #lastBatcher: BrokerBatcher | undefined
   #serial = 0
@@ -120,10 +123,16 @@ export class Sender {
     return this.backPressure.admit(bodyBytes, this.isAutoBatched(content))
   }
 
-  /** The largest list that is worth trying on every broker of a topic. */
-  maxListBytes(topic: string): number {
-    const names = new Set(this.table.get(topic)?.messageQueues.map(mq => this.table.brokerNameOf(mq)))
-    return Math.min(...[...names].map(name => this.#batchers.get(name)?.listSupport.maxBytes ?? Infinity))
+  /** The largest list that a bulk should try on every broker of a topic; 0 if its messages have to go singly. */
+  maxListBytes(topic: string, bulk: Bulk): number {
+    return Math.min(...this.#brokersOf(topic).map(name => this.batcherOf(name).listSupport.maxBytesFor(bulk)))
+  }
+
+  /** Whether all brokers of a topic are known to be this package's. */
+  hasOnlyOwnBrokers(topic: string): boolean {
+    const { features, routes } = this.instance
+    const names = this.#brokersOf(topic)
+    return names.length > 0 && names.every(name => features.latest(routes.masterAddress(name) ?? '')?.isOwn === true)
   }
 
   /** The sends for a master that takes none get only half of back-pressure's room, or they would stop all others. */
@@ -168,6 +177,10 @@ export class Sender {
     if (this.#unfinished > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
+  #brokersOf(topic: string): string[] {
+    return [...new Set(this.table.get(topic)?.messageQueues.map(mq => this.table.brokerNameOf(mq)))]
+  }
+
   #leave(): void {
     if (--this.#unfinished === 0) this.#onIdle?.()
   }
@@ -206,11 +219,13 @@ export class Sender {
     const { features } = this.instance
     if (this.needsTurn(content, address)) return false
     if (liteTopic !== undefined) return features.of(address)?.isOwn === true
-    if (timer) return features.of(address)?.isBefore5 === false
+    if (content.deduplicationIds !== undefined && features.of(address)?.brokerIgnoresUnknown !== false) return false
+    if (timer) return features.of(address)?.hasTimers === true
     if (!batch && !this.isAutoBatched(content)) return true
     const broker = features.of(address)
     if (broker === undefined) return false
-    return batch ? !broker.copiesListHeader : !this.listHeaders.lacksQueueType(address, content.topic)
+    if (batch) return broker.lists === 'safe' && !broker.copiesListHeader
+    return !this.listHeaders.lacksQueueType(address, content.topic)
   }
 
   #observed(content: SendContent, plan: SendPlan, { mq }: Destination, address: string): SendContent {

@@ -8,7 +8,7 @@ import { encodeFailure } from '../../message/failure.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
-import { knowsSuspend } from '../../remoting/version.js'
+import { capabilitiesOf } from '../../remoting/capabilities.js'
 
 /** The most messages that a broker returns for one request. */
 export const MAX_POP_MESSAGES = 32
@@ -272,7 +272,7 @@ function popResponseOf(response: RemotingCommand, request: PopRequest): PopRespo
     hasMore: Number(restNum) > 0,
     restPriority: Number(restPriority) >= 0 ? Number(restPriority) : undefined,
     gaps,
-    countsReleases: !knowsSuspend(response.version)
+    countsReleases: !capabilitiesOf(response.version).knowsSuspend
   }
 }
 

@@ -1,7 +1,6 @@
 import { MAX_BATCH_BYTES } from '../../client/send/broker-batcher.js'
 import type { ListSettings } from '../../client/send/types.js'
-import { type Message, bodyBytesOf, priorityOf, specialOf } from '../../message/message.js'
-import { MessageConst } from '../../message/properties.js'
+import { type Message, bodyBytesOf, mustGoAlone, priorityOf } from '../../message/message.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import type { ProducerHooks } from '../hooks.js'
 import type { ProducerConfig, ProducerOptions } from '../options.js'
@@ -54,15 +53,7 @@ export function mayCombine(message: Message, args: SendArguments, { config, send
   return !isSpecial(message)
 }
 
-/** In a list, Apache's broker would refuse it, store it as an ordinary message, or never deliver it. */
+/** In a list, a broker might refuse it, store it as an ordinary message, or never deliver it. */
 export function isSpecial(message: Message): boolean {
-  return (
-    message.delayed ||
-    message.topic.startsWith(RETRY_PREFIX) ||
-    specialOf(message, MessageConst.LITE_TOPIC) !== undefined ||
-    specialOf(message, MessageConst.INNER_MULTI_DISPATCH) !== undefined ||
-    specialOf(message, MessageConst.PRODUCER_GROUP) !== undefined ||
-    specialOf(message, MessageConst.CORRELATION_ID) !== undefined ||
-    specialOf(message, MessageConst.MESSAGE_TYPE) !== undefined
-  )
+  return mustGoAlone(message) || message.topic.startsWith(RETRY_PREFIX)
 }

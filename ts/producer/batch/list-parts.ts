@@ -3,10 +3,12 @@ import { isListRefusal } from '../../client/send/list-support.js'
 import { partOf } from '../../client/send/response.js'
 import type { SendResult } from '../../client/send/result.js'
 import { FIRST_WINDOW_BYTES } from '../../client/send/window.js'
+import { SendError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import { batchedBytesOf } from '../../message/batch.js'
-import type { Message } from '../../message/message.js'
+import { type Message, mustGoAlone, specialOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { MessageConst } from '../../message/properties.js'
 import { timers } from '../../timers.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { Sending } from '../send/sending.js'
@@ -30,7 +32,7 @@ interface Part {
  * Sends messages in order, in requests of at most `maxBytes`; a larger message is sent alone (as by the `ListSplitter`
  * of Apache's batch example). Requests are smaller if the connection's window is, and go to one queue until that has
  * got `maxBytes`. Several are in flight only if the broker stores none behind a failed one. A request that the broker
- * refuses for its size is split.
+ * refuses for its size is split. Messages go singly where a list is not known to be safe for them.
  */
 export class ListParts<Body> {
   readonly #sending: Sending<Body>
@@ -71,11 +73,25 @@ export class ListParts<Body> {
 
   #splitOrThrow(messages: readonly Message[], error: unknown, { start, count, bytes }: Part): Promise<void> {
     const { bulk } = this.#args
-    if (count === 1 || bulk.mayHaveStoredFailed || !isListRefusal(error)) throw error
+    const isTooLarge = isListRefusal(error)
+    if (count === 1 || bulk.mayHaveStoredFailed || !(isTooLarge || this.#mayRefuseLists(error))) throw error
     bulk.forget(error)
     this.#failure = undefined
-    this.#splitBytes = bytes / 2
+    this.#splitBytes = isTooLarge ? bytes / 2 : 0
     return this.send(messages, start)
+  }
+
+  /** A hosted service that takes no lists may say so with any code. The first single message shows whether it has. */
+  #mayRefuseLists(error: unknown): boolean {
+    if (!(error instanceof SendError) || error.responseCode === undefined) return false
+    return !error.retryable && error.quota === undefined && !this.#sending.context.sender.hasOnlyOwnBrokers(error.topic)
+  }
+
+  /** Our broker acts on only one property that a list cannot have. */
+  #goesAlone(message: Message): boolean {
+    if (!mustGoAlone(message)) return false
+    const hasStartTime = specialOf(message, MessageConst.START_DELIVER_TIME) !== undefined
+    return hasStartTime || !this.#sending.context.sender.hasOnlyOwnBrokers(message.topic)
   }
 
   async #sendParts(messages: readonly Message[], from: number): Promise<void> {
@@ -86,11 +102,12 @@ export class ListParts<Body> {
       if (this.#queueBytes > 0 && this.#queueBytes + bytes > this.#maxBytes) await this.#changeQueue()
       if ((bulk.failure ?? this.#failure) !== undefined) return
       const mayOverlap = this.#mayOverlap()
-      const brokerBytes = Math.min(this.#splitBytes, sender.maxListBytes(messages[start]!.topic))
+      const brokerBytes = Math.min(this.#splitBytes, sender.maxListBytes(messages[start]!.topic, bulk))
       const limit = Math.min(this.#maxBytes - this.#queueBytes, this.#partBytes(mayOverlap), brokerBytes)
+      const isAlone = this.#goesAlone(messages[start]!)
       for (end++; end < messages.length; end++) {
         const withNext = bytes + batchedBytesOf(messages[end]!)
-        if (withNext > limit) break
+        if (isAlone || withNext > limit || this.#goesAlone(messages[end]!)) break
         bytes = withNext
       }
       this.#queueBytes += bytes
@@ -117,6 +134,7 @@ export class ListParts<Body> {
     if (outcome.status === 'rejected') this.#failure ??= { error: outcome.reason, part }
     if (outcome.status === 'rejected' || this.#failure !== undefined) return
     if (isAlone) this.#queue = outcome.value.messageQueue
+    if (part.count === 1) this.#args.bulk.hasStoredSingle = true
     splitSendResult(outcome.value, part.count).forEach((result, at) => this.#onStored(part.start + at, result))
   }
 

@@ -3,7 +3,8 @@ import { InvalidArgumentError } from '../../errors.js'
 import { asArgument } from '../../format.js'
 import { MAX_PRIORITY, adviceFor } from '../../message/job-fields.js'
 import type { Message } from '../../message/message.js'
-import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../../message/message.js'
+import { jobFieldsOf, liteTopicOf, priorityOf, specialOf, withoutPriorityField } from '../../message/message.js'
+import { MessageConst } from '../../message/properties.js'
 import { timers } from '../../timers.js'
 import type { SendArguments } from './arguments.js'
 import { unknownTypeError } from '../../client/send/failure.js'
@@ -54,6 +55,15 @@ export class JobFields {
       this.#report(admitted[0]!.topic, 'priority', `${text}: use sendBatch(), which splits messages by priority`)
     }
     return admitted
+  }
+
+  /** Reports a list with the hosts' property for a delay. It is not refused, because Apache's broker ignores that. */
+  checkStartTimes(messages: readonly Message[]): void {
+    const name = MessageConst.START_DELIVER_TIME
+    const delayed = messages.find(message => specialOf(message, name) !== undefined)
+    if (delayed === undefined) return
+    const text = `no broker delays a message with ${name} in the list of send(): use sendBatch(), which sends it singly`
+    this.#report(delayed.topic, name, text)
   }
 
   /** The messages of `sendBatch()`. It waits for the topic's type, because splitting them by priority changes their order. */

@@ -129,6 +129,7 @@ export class Sending<Body> {
     const { config, sender } = this.context
     const choose = batchChooser(args, given)
     let messages: readonly Message[] = checkedMessages(given, config)
+    this.jobFields.checkStartTimes(messages)
     let keepsPriority: Promise<boolean> | undefined
     if (messages.some(hasJobFields)) {
       messages = this.jobFields.forList(messages, args)
