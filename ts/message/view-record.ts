@@ -7,19 +7,29 @@ import { isReadable } from './sys-flag.js'
 /** The limit of a decompressed body: sixteen times a broker's default maximum message size. */
 const MAX_BODY_BYTES = 64 * 1024 * 1024
 
+type Origin = Pick<ReceivedFrom, 'brokerName' | 'transactionCheck'>
+
 /**
  * A single message that did not come from a pull, with its body decompressed.
  *
  * @param record one record in the layout of the commit log
  * @throws ProtocolError if the record is malformed, or its body cannot be decompressed
  */
-export function viewRecord(record: Buffer, from: Pick<ReceivedFrom, 'brokerName' | 'transactionCheck'>): MessageExt {
-  const inflated = inflateRecords(record)
-  if (inflated.length === 0) throw new ProtocolError('the response contains no message')
-  const unknown = { offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
-  const message = new MessageExt(inflated, 0, { ...unknown, ...from })
+export function viewRecord(record: Buffer, from: Origin): MessageExt {
+  const message = viewFirst(inflateRecords(record), from)
   if (!isReadable(message)) throw new ProtocolError(`the body of ${message.toString()} cannot be decompressed`)
   return message
+}
+
+/** As {@link viewRecord}, but leaves the body compressed. */
+export function viewStoredRecord(record: Buffer, from: Origin): MessageExt {
+  return viewFirst(viewableRecords(record), from)
+}
+
+function viewFirst(validated: Buffer, from: Origin): MessageExt {
+  if (validated.length === 0) throw new ProtocolError('the response contains no message')
+  const unknown = { offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
+  return new MessageExt(validated, 0, { ...unknown, ...from })
 }
 
 /**

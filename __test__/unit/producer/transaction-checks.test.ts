@@ -25,9 +25,15 @@ for (const size of [1, 20]) {
       most = Math.max(most, ++inTurn)
       done++
     }
-    const limits = { checkThreadPoolMinSize: size, checkThreadPoolMaxSize: size, checkRequestHoldMax: COUNT }
+    const limits = {
+      checkThreadPoolMinSize: size,
+      checkThreadPoolMaxSize: size,
+      checkRequestHoldMax: COUNT,
+      queueLimit: 'count'
+    } as const
     const checks = context.run('start', () => new TransactionChecks(limits, perform, assert.ifError))
-    for (let n = 0; n < COUNT; n++) checks.add({ address: `broker-${n}`, key: String(n) } as TransactionCheck)
+    for (let n = 0; n < COUNT; n++)
+      checks.add({ address: `broker-${n}`, key: String(n), record: Buffer.alloc(0) } as TransactionCheck)
     await until('all are checked', () => done === COUNT)
     assert.deepEqual([...new Set(seen)], ['start'])
     assert.ok(most <= 3, `${most} checks in a row`)

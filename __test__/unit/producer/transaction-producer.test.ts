@@ -12,6 +12,7 @@ import type { LocalTransactionState } from '../../../ts/producer/transaction/typ
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { until } from '../../support/until.js'
 
 /** Commit-log offset 0x1234. */
 const OFFSET_ID = '0A00000100002A9F0000000000001234'
@@ -88,6 +89,28 @@ function checkOf(id: string, record: { sysFlag?: number; body?: Buffer; group?: 
     })
   }
 }
+
+/** A producer whose calls of `checkLocalTransaction` return when the test says so. */
+async function withHeldCalls(options: Partial<TransactionProducerOptions> = {}) {
+  const calls: { message: MessageExt; respond: (state: LocalTransactionState) => void }[] = []
+  const checkLocalTransaction = (message: MessageExt) =>
+    new Promise<LocalTransactionState>(respond => calls.push({ message, respond }))
+  const scene = await setUp({ transactionListener: { checkLocalTransaction }, ...options })
+  return {
+    ...scene,
+    calls,
+    check: async (request: ReturnType<typeof checkOf>) => scene.remoting.requestHandler('a:10911', request),
+    call: (index: number) => until(`call ${index} has begun`, () => calls[index]),
+    async [Symbol.asyncDispose](): Promise<void> {
+      const ending = scene.producer.shutdown()
+      await settle()
+      for (const { respond } of calls) respond('UNKNOW')
+      await ending
+    }
+  }
+}
+
+const poolOf = (size: number) => ({ checkThreadPoolMinSize: size, checkThreadPoolMaxSize: size })
 
 describe('a message sent in a transaction', () => {
   it('is stored as a half message, and committed after its local transaction', async () => {
@@ -359,6 +382,88 @@ describe('a check of a transaction by a broker', () => {
       ['runs']
     )
     assert.equal(calls, 1)
+  })
+})
+
+describe('a backlog of checks', () => {
+  const LARGE = Buffer.alloc(4 * 1024 * 1024)
+
+  it('is answered in full by default, also beyond 2,000', async () => {
+    const { remoting, producer, ends, errors } = await setUp({ transactionListener: { checkLocalTransaction: commit } })
+    for (let n = 0; n < 3_000; n++) void remoting.requestHandler('a:10911', checkOf(`ID${n}`))
+    assert.equal(errors.length, 0)
+    await until('all are committed', () => ends().length === 3_000)
+    await producer.shutdown()
+  })
+
+  it('gets more calls at a time beyond 2,000', async () => {
+    await using scene = await withHeldCalls({ checkThreadPoolMaxSize: 2 })
+    for (let n = 0; n < 2_002; n++) void scene.check(checkOf(`ID${n}`))
+    assert.equal((await scene.call(1)).message.msgId, 'ID2001')
+  })
+
+  it('is limited by its memory, and has room again once a check has run', async () => {
+    await using scene = await withHeldCalls()
+    for (let n = 0; n < 33; n++) await scene.check(checkOf(`ID${n}`, { body: LARGE }))
+    assert.match(String(scene.errors), /31 are queued, which is the limit of 128 MiB/)
+    ;(await scene.call(0)).respond('COMMIT_MESSAGE')
+    await scene.call(1)
+    await scene.check(checkOf('ID32', { body: LARGE }))
+    assert.equal(scene.errors.length, 1)
+  })
+
+  it('is limited only by checkRequestHoldMax if that is set', async () => {
+    await using scene = await withHeldCalls({ checkRequestHoldMax: 33 })
+    for (let n = 0; n < 35; n++) await scene.check(checkOf(`ID${n}`, { body: LARGE }))
+    assert.equal(scene.errors.length, 1)
+    assert.match(String(scene.errors), /33 are queued, which is the limit of checkRequestHoldMax/)
+  })
+
+  it('keeps nothing of the buffers in which its checks have arrived', async () => {
+    await using scene = await withHeldCalls()
+    const waiting = checkOf('waits')
+    await scene.check(checkOf('runs'))
+    await scene.check(waiting)
+    waiting.body.fill(0)
+    ;(await scene.call(0)).respond('COMMIT_MESSAGE')
+    assert.equal(String((await scene.call(1)).message.body), 'waits')
+  })
+})
+
+describe('a check whose call hangs', () => {
+  it('is made again beside it, and only the first outcome is sent', async () => {
+    await using scene = await withHeldCalls(poolOf(2))
+    for (const [index, state] of (['hangs', 'UNKNOW', 'COMMIT_MESSAGE'] as const).entries()) {
+      await scene.check(checkOf('ID'))
+      const { respond } = await scene.call(index)
+      if (state !== 'hangs') respond(state)
+      await until('it is answered', () => scene.ends().length === index)
+      await settle()
+    }
+    scene.calls[0]!.respond('COMMIT_MESSAGE')
+    await scene.producer.shutdown()
+    assert.deepEqual(
+      scene.ends().map(({ extFields }) => extFields['commitOrRollback']),
+      [0, 8]
+    )
+  })
+
+  it('is made again once the other transactions have had their turn', async () => {
+    await using scene = await withHeldCalls(poolOf(2))
+    for (const id of ['hangs', 'runs', 'hangs', 'waits']) await scene.check(checkOf(id))
+    for (const index of [1, 2]) (await scene.call(index)).respond('COMMIT_MESSAGE')
+    await scene.call(3)
+    assert.deepEqual(
+      scene.calls.map(({ message }) => message.msgId),
+      ['hangs', 'runs', 'waits', 'hangs']
+    )
+  })
+
+  it('leaves the last call to other transactions, however often it is repeated', async () => {
+    await using scene = await withHeldCalls(poolOf(3))
+    for (const id of ['hangs', 'hangs', 'hangs', 'hangs', 'other']) await scene.check(checkOf(id))
+    await scene.call(2)
+    assert.deepEqual(scene.calls.map(({ message }) => message.msgId).sort(), ['hangs', 'hangs', 'other'])
   })
 })
 

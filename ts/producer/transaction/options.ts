@@ -21,7 +21,11 @@ export const TRANSACTION_OPTIONS = {
   checkThreadPoolMinSize: int(1, 1),
   /** How many checks run concurrently once `checkRequestHoldMax` others are queued. @default 1 */
   checkThreadPoolMaxSize: int(1, 1),
-  /** The maximum number of queued checks. Further ones are dropped, and the broker repeats them. @default 2000 */
+  /**
+   * If you set it, it is the maximum number of queued checks. Otherwise the queue may grow beyond it, up to 128 MiB.
+   * Further checks are dropped, and the broker repeats them.
+   * @default 2000
+   */
   checkRequestHoldMax: int(2_000, 1)
 }
 

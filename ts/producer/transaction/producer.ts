@@ -7,6 +7,7 @@ import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import type { Promised } from '../../client/promised.js'
 import { withoutNamespace } from '../../client/namespace.js'
+import { halfMessageOf } from '../../client/transaction-check.js'
 import type { Message } from '../../message/message.js'
 import { withProperties } from '../../message/message.js'
 import { commitLogOffsetOf } from '../../message/message-id.js'
@@ -21,7 +22,7 @@ import type { ProducerContext } from '../send/context.js'
 import { Producer } from '../producer.js'
 import type { OneMessage, Sendable } from '../send/content.js'
 import { toMessage } from '../send/content.js'
-import type { PendingCheck } from './checks.js'
+import type { CheckLimits, PendingCheck } from './checks.js'
 import { TransactionChecks } from './checks.js'
 import { OrderedCommits } from './ordered-commits.js'
 import type { TransactionProducerConfig, TransactionProducerOptions } from './options.js'
@@ -78,6 +79,7 @@ interface Ended {
 export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   readonly #config: TransactionProducerConfig
   readonly #listener: TransactionListener
+  readonly #checkLimits: CheckLimits
   readonly #running = new Set<Promise<unknown>>()
   readonly #commits = new OrderedCommits()
   readonly #announced = new Set<string>()
@@ -96,7 +98,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   constructor(options: Given<Body>, registry: ClientRegistry = clientRegistry) {
     super(withoutTransactionOptions(options), registry)
     this.#config = readConfig(options)
-    const { transactionListener, checkThreadPoolMinSize, checkThreadPoolMaxSize } = this.#config
+    const { transactionListener, checkThreadPoolMinSize, checkThreadPoolMaxSize, checkRequestHoldMax } = this.#config
     if (transactionListener === undefined) throw new ConfigError('option transactionListener is missing')
     if (checkThreadPoolMaxSize < checkThreadPoolMinSize) {
       throw new ConfigError(
@@ -104,6 +106,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       )
     }
     this.#listener = transactionListener
+    const queueLimit = options.checkRequestHoldMax === undefined ? 'memory' : 'count'
+    this.#checkLimits = { checkThreadPoolMinSize, checkThreadPoolMaxSize, checkRequestHoldMax, queueLimit }
   }
 
   override get options(): TransactionProducerConfig {
@@ -167,7 +171,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     const { instance, config } = context
     this.#context = context
     const { report } = instance
-    this.#checks = new TransactionChecks(this.#config, pending => this.#check(context, pending), report)
+    this.#checks = new TransactionChecks(this.#checkLimits, pending => this.#check(context, pending), report)
     instance.transactionChecks.set(config.producerGroup, check => this.#checks!.add(check))
   }
 
@@ -280,15 +284,17 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
    */
   async #check(context: ProducerContext, pending: PendingCheck): Promise<void> {
     const { instance, config } = context
-    const check = pending.latest
+    const half = halfMessageOf(pending.latest)
     const { namespace } = config
-    const { storedTopic } = check.message
-    const message =
-      namespace === undefined ? check.message : check.message.withTopic(withoutNamespace(namespace, storedTopic))
+    const { storedTopic } = half
+    const message = namespace === undefined ? half : half.withTopic(withoutNamespace(namespace, storedTopic))
     const { state, error } = await outcomeOf('checkLocalTransaction', () =>
       this.#listener.checkLocalTransaction(message)
     )
     if (error !== undefined) instance.report(error, `checkLocalTransaction of ${message.msgId}`)
+    // Another call has overtaken this one, and Apache's broker would deliver the message once for each commit.
+    if (pending.isEnded) return
+    pending.isEnded = state !== LocalTransactionState.UNKNOW
     // Apache's broker ends only the copy that the response names. It would check a newer one again, and deliver twice.
     const { address, tranStateTableOffset, commitLogOffset, transactionId, bname } = pending.latest
     const header: EndTransactionHeader = {
