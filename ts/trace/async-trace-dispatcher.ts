@@ -1,18 +1,15 @@
 import type { ErrorReporter } from '../diagnostics.js'
-import { BusyError, toError } from '../errors.js'
+import { BusyError, InvalidArgumentError, toError } from '../errors.js'
 import type { TraceContext } from './trace-context.js'
 import { RMQ_SYS_TRACE_TOPIC, TRACE_TOPIC_PREFIX } from './trace-context.js'
-import { encodeTraceContext } from './trace-data-encoder.js'
+import type { TraceMessage } from './trace-messages.js'
+import { traceMessagesOf } from './trace-messages.js'
 import { timers } from '../timers.js'
 
 /** The maximum number of queued records; more are dropped (`traceContextQueue`). */
 const MAX_WAITING = 2048
 /** The maximum number of records per message, regardless of the options. */
 const MAX_BATCH_NUM = 20
-/** The maximum bytes of one trace message (`maxMsgSize`). */
-export const MAX_TRACE_BYTES = 128_000
-/** UTF-8 needs at most three bytes for a UTF-16 unit: 20 records below this always fit and need no counting. */
-const SURELY_FITTING_UNITS = 2_000
 /** The maximum time that a record waits for a batch (`flushTraceInterval`). */
 const FLUSH_INTERVAL_MS = 5000
 /**
@@ -144,7 +141,9 @@ export class AsyncTraceDispatcher {
     const batch = this.#waiting.splice(0, this.#batchNum)
     this.#lastFlushMs = timers.now()
     if (this.#waiting.length === 0) this.#dropped = 0
-    for (const { traceTopic, contexts } of this.#groups(batch)) this.#flushData(traceTopic, contexts)
+    for (const { traceTopic, contexts } of this.#groups(batch)) {
+      for (const message of traceMessagesOf(contexts)) this.#send(traceTopic, message)
+    }
   }
 
   /** One message has records of one topic only (`#sendTraceData`). */
@@ -160,35 +159,22 @@ export class AsyncTraceDispatcher {
     return groups.values()
   }
 
-  /** `#flushData`. Java sends a message after it exceeds the limit; this sends it before. */
-  #flushData(traceTopic: string, contexts: readonly TraceContext[]): void {
-    let data = ''
-    let bytes = 0
-    const keys = new Set<string>()
-    for (const context of contexts) {
-      const { transData, transKey } = encodeTraceContext(context)
-      const size = transData.length < SURELY_FITTING_UNITS ? transData.length * 3 : Buffer.byteLength(transData)
-      if (bytes > 0 && bytes + size > MAX_TRACE_BYTES) {
-        this.#send(traceTopic, data, [...keys])
-        data = ''
-        bytes = 0
-        keys.clear()
-      }
-      data += transData
-      bytes += size
-      for (const key of transKey) keys.add(key)
-    }
-    this.#send(traceTopic, data, [...keys])
-  }
-
-  #send(traceTopic: string, data: string, keys: readonly string[]): void {
+  #send(traceTopic: string, { data, keys, omittedKeys }: TraceMessage): void {
+    if (omittedKeys > 0) this.#report(omittedKeysError(omittedKeys), `sending message trace to ${traceTopic}`)
     this.#sending++
     this.#sender
-      .send(traceTopic, Buffer.from(data), keys)
+      .send(traceTopic, Buffer.from(data), [...keys])
       .catch((error: unknown) => this.#report(toError(error), `sending message trace to ${traceTopic}`))
       .finally(() => {
         this.#sending--
         if (this.#running) this.#rearm()
       })
   }
+}
+
+function omittedKeysError(count: number): Error {
+  return new InvalidArgumentError(
+    `a message has more keys than a trace message can carry, so its record is not found by ${count} of them; ` +
+      'search by its id, or give it fewer keys'
+  )
 }

@@ -76,6 +76,16 @@ function msgIds({ body }: Sent): string[] {
   return decodeTraceData(body.toString()).map(context => context.msgId)
 }
 
+const idsOf = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, n) => `${prefix}${n}`.padEnd(32, '-'))
+
+function assertAcceptable(sent: readonly Sent[]): void {
+  for (const { body, keys } of sent) {
+    assert.ok(body.length <= 128_000, `a body of ${body.length} bytes`)
+    assert.ok(Buffer.byteLength(keys.join(' ')) < 32_000, `${keys.length} keys`)
+  }
+}
+
 describe('the trace dispatcher', () => {
   it('sends as soon as a batch is full, and the rest five seconds after the last', async t => {
     mockTimers(t)
@@ -147,6 +157,57 @@ describe('the trace dispatcher', () => {
       [4, 4, 2]
     )
     assert.ok(sender.sent.every(({ body }) => body.length <= 128_000))
+  })
+
+  it('begins another message before the keys pass the limit of properties', async () => {
+    const { dispatcher, sender, reports } = await started()
+    const keys = Array.from({ length: 10 }, (_, n) => idsOf(`ä${n}-`, 200))
+    for (const [n, own] of keys.entries()) dispatcher.append(pub(`M${n}`, { keys: own.join(' ') }))
+    await dispatcher.shutdown()
+    assertAcceptable(sender.sent)
+    assert.deepEqual(
+      sender.sent.flatMap(sent => sent.keys),
+      keys.flatMap((own, n) => [`M${n}`, ...own])
+    )
+    assert.deepEqual(reports, [])
+  })
+
+  it('divides the record of a list that no message can hold', async () => {
+    const { dispatcher, sender, reports } = await started()
+    const [ids, offsetIds] = [idsOf('M', 5_001), idsOf('O', 5_001)]
+    dispatcher.append(pub(ids.join(), { offsetMsgId: offsetIds.join(), bodyLength: 77_777 }))
+    await dispatcher.shutdown()
+    assertAcceptable(sender.sent)
+    const records = sender.sent.flatMap(({ body }) => decodeTraceData(body.toString())) as PubTraceContext[]
+    assert.equal(records.map(({ msgId }) => msgId).join(), ids.join())
+    assert.equal(records.map(({ offsetMsgId }) => offsetMsgId).join(), offsetIds.join())
+    assert.equal(
+      records.reduce((sum, { bodyLength }) => sum + bodyLength, 0),
+      77_777
+    )
+    assert.deepEqual(reports, [])
+  })
+
+  it("divides the records of a listener's batch that no message can hold", async () => {
+    const { dispatcher, sender } = await started()
+    const ids = idsOf('M', 1_024)
+    const messages = ids.map(msgId => ({ msgId, keys: undefined, retryTimes: 0 }))
+    dispatcher.append({ ...pub(''), traceType: 'SubBefore', requestId: 'R', messages })
+    await dispatcher.shutdown()
+    assertAcceptable(sender.sent)
+    assert.deepEqual(
+      sender.sent.flatMap(({ keys }) => keys),
+      ids
+    )
+  })
+
+  it('keeps the record of a message whose keys leave no room for its id, and reports those that it omits', async () => {
+    const { dispatcher, sender, reports } = await started()
+    dispatcher.append(pub('A', { keys: idsOf('k', 990).join(' ') }))
+    await dispatcher.shutdown()
+    assertAcceptable(sender.sent)
+    assert.deepEqual([sender.sent.map(msgIds), sender.sent[0]!.keys[0]], [[['A']], 'A'])
+    assert.match(String(reports), /its record is not found by 29 of them/)
   })
 
   it('drops what finds no place while messages do not get away, says so once, and goes on later', async () => {
