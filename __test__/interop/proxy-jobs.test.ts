@@ -101,6 +101,22 @@ describe("behind Apache's proxy, with two brokers", () => {
       assert.deepEqual(done.toSorted(), [...bodies, 'late'])
     })
 
+    it('an orderly group runs each good job once, behind jobs that fail', async () => {
+      const topic = 'Orderly'
+      await cluster.createJobs(topic)
+      await cluster.admin.groups.update(topic, { consumeMessageOrderly: true })
+      const bodies = numbered('good', 50)
+      await sendTo(0, topic, ['bad', 'flaky', ...bodies])
+      const runs: string[] = []
+      function run({ body, reconsumeTimes }: MessageExt): void {
+        runs.push(String(body))
+        if (runs.at(-1) === 'bad' || (runs.at(-1) === 'flaky' && reconsumeTimes === 0)) throw new Error('no luck')
+      }
+      await using _ = await startWorker(topic, run, { retry: { attempts: 3, backoff: 100 }, onError: allow(/no luck/) })
+      await until('the last job has run', () => runs.includes(bodies.at(-1)!))
+      assert.deepEqual(runs, ['bad', 'bad', 'bad', 'flaky', 'flaky', ...bodies])
+    })
+
     it('an idle broker does not delay the receives of single messages from a busy one', async () => {
       const topic = 'OneIdleSimple'
       await cluster.createJobs(topic)

@@ -1,5 +1,7 @@
 /** POP over gRPC, behind a stand-in for Apache's proxy. The interop tests have the real one. */
 import assert from 'node:assert/strict'
+import http2, { type ClientHttp2Session } from 'node:http2'
+import { syncBuiltinESMExports } from 'node:module'
 import { after, before, describe, it } from 'node:test'
 import { encode } from '../../../ts/consumer/grpc/protobuf.js'
 import {
@@ -152,6 +154,49 @@ describe('a worker behind a proxy', () => {
     })
     const done = (): Set<string> => new Set(consumer.received.map(({ body }) => body.toString()))
     await until('all have run', () => done().size === jobs.length, { timeoutMs: 60_000 })
+  })
+
+  it('runs the jobs of an orderly group once each, behind one that fails until it is a dead letter', async () => {
+    await admin.topics.create('orderly', { readQueueNums: 1, writeQueueNums: 1 })
+    await admin.groups.create('orderly', { consumeMessageOrderly: true })
+    const jobs = numbered('job', 5)
+    await sendTexts(producer, 'orderly', ['bad', ...jobs])
+    await using proxy = await FakeProxy.start(server)
+    const runs: string[] = []
+    await using _ = await startWorker(proxy, {
+      topic: 'orderly',
+      retry: { attempts: 3, backoff: 10 },
+      onError: allow(LISTENER_FAILURE),
+      listener: ([job]) => {
+        runs.push(String(job!.body))
+        if (runs.at(-1) === 'bad') throw new Error('no luck')
+      }
+    })
+    await untilDead('orderly')
+    await until('the last job has run', () => runs.includes(jobs.at(-1)!))
+    assert.deepEqual(runs, ['bad', 'bad', 'bad', ...jobs])
+  })
+
+  it('moves to a new connection before the stream ids end, and closes the old one', async t => {
+    const { connect } = http2
+    const sessions: ClientHttp2Session[] = []
+    t.mock.method(http2, 'connect', (...args: Parameters<typeof connect>) => {
+      sessions.push(connect(...args))
+      return sessions.at(-1)
+    })
+    syncBuiltinESMExports()
+    t.after(() => (t.mock.restoreAll(), syncBuiltinESMExports()))
+    await admin.topics.create('stream-ids')
+    await using proxy = await FakeProxy.start(server)
+    await using consumer = await startWorker(proxy, { topic: 'stream-ids' })
+    // The types of Node.js lack this method.
+    ;(sessions[0] as ClientHttp2Session & { setNextStreamID(id: number): void }).setNextStreamID(2 ** 31 - 21)
+    for (let count = 1; count <= 20; count++) {
+      await producer.send({ topic: 'stream-ids', body: 'job' })
+      await consumer.untilReceived(count)
+    }
+    await until('the old connection is closed', () => sessions[0]!.destroyed)
+    assert.equal(sessions.length, 2)
   })
 
   it('signs its calls, and is refused a topic that its user may not read', async () => {
@@ -314,6 +359,24 @@ describe('the gRPC of a proxy', () => {
     await new Promise(resolve => setTimeout(resolve, 1_500))
     assert.equal((await consumer.receive({ waitMs: 0 }))[0]?.body.toString(), 'job')
   })
+
+  for (const [release, version, isHandedBack] of [
+    ['5.5', 513, true],
+    ['5.4', 493, false]
+  ] as const) {
+    it(`${isHandedBack ? 'gets back' : 'leaves a paused worker'} a job of a broker of ${release}`, async () => {
+      const topic = `broker-${version}`
+      await using scene = await scripted(topic)
+      scene.proxy.brokerVersion = version
+      const held = new Promise<(bytes: Buffer) => void>(resolve => (scene.grpc.onReceive = r => resolve(r.respond)))
+      await using paused = await startWorker(scene.proxy, { topic, invisibleTimeMs: 10_000 })
+      const respond = await held
+      paused.consumer.pause()
+      respond(delivery(['job']))
+      await until('it is handed back or renewed', () => scene.grpc.suspends.length > 0)
+      assert.equal(scene.grpc.suspends[0], isHandedBack)
+    })
+  }
 
   const tooLong = Buffer.from([0, 4, 0, 0, 0])
   for (const [what, bytes, message] of [

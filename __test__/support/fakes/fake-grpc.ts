@@ -50,6 +50,8 @@ export class FakeGrpc {
   readonly calls: string[] = []
   /** The receipt handles that were acknowledged. */
   readonly acked: string[] = []
+  /** Whether each change of an invisible time has handed its message back. */
+  readonly suspends: boolean[] = []
   /** For so many further acknowledgements it responds as a balancer without a proxy behind it. */
   unavailableAcks = 0
   /** By default a receive is held for good. */
@@ -94,6 +96,7 @@ export class FakeGrpc {
         return this.onReceive({ topic, batchSize: request.number(4), respond, respondInParts })
       }
       if (method === 'AckMessage') this.acked.push(...request.all(3).map(entry => new Decoded(entry).text(2)))
+      if (method === 'ChangeInvisibleDuration') this.suspends.push(request.number(7) === 1)
       stream.end(framed(encode([OK, [2, 'a new handle']])))
     })
   }

@@ -42,6 +42,8 @@ export class FakeProxy {
   droppedConnections = 0
   /** With the first gRPC connection, it stops responding in both protocols for so many milliseconds. */
   freezeMs = 0
+  /** Replaces the version in the broker's responses. */
+  brokerVersion: number | undefined
   #frozenUntilMs: number | undefined
   readonly #server: Server
   readonly #front = createServer(socket => this.#accept(socket))
@@ -112,7 +114,10 @@ export class FakeProxy {
     }
     const isRoute = code === RequestCode.GET_ROUTEINFO_BY_TOPIC
     if (!isRoute && !FORWARDED.has(code)) return { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED }
-    if (!isRoute) return forward(brokerAddress, request)
+    if (!isRoute) {
+      const response = await forward(brokerAddress, request)
+      return { ...response, version: this.brokerVersion ?? response.version }
+    }
     const route = await forward(nameServerAddress, request)
     const body = Buffer.from(route.body.toString().replaceAll(brokerAddress, this.nameServerAddress))
     return { ...route, version: 0, body }

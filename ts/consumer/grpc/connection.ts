@@ -15,6 +15,8 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024
 const WINDOW_BYTES = 16 * 1024 * 1024
 /** Each gRPC message follows a flag for compression and its length. */
 const PREFIX_BYTES = 5
+/** Stream ids end at 2^31 (RFC 9113, 5.1.1). Node.js then fails each call, but leaves the connection open. */
+const LAST_STREAM_ID = 2 ** 31 - 2 ** 20
 /** The proxy fails a receive that has no deadline. It is generous, because it would also cut off a slow response. */
 export const DEADLINE_MS = 120_000
 
@@ -42,6 +44,9 @@ export class Connection {
   /** For how long messages have been arriving in parts, in all. Other responses may have waited behind them. */
   #busyMs = 0
   #failure: Error | undefined
+  #openCalls = 0
+  /** Set once it takes no further calls, and closes after those in flight. */
+  #isRetired = false
 
   /** @param socket a socket to that address that is still connecting */
   constructor(address: string, socket: Socket) {
@@ -61,9 +66,9 @@ export class Connection {
     })
   }
 
-  /** False once the connection has failed, or the proxy has announced that it stops. */
+  /** False once the connection has failed or has nearly used up its stream ids, or the proxy has announced that it stops. */
   get isUsable(): boolean {
-    return !this.#session.closed && !this.#session.destroyed
+    return !this.#isRetired && !this.#session.closed && !this.#session.destroyed
   }
 
   /** Whether the peer has accepted the connection, and has not spoken HTTP/2 on it. */
@@ -74,6 +79,7 @@ export class Connection {
   /** @throws ConnectionError if the connection is not usable */
   call(method: Method, { headers, onMessage }: CallOptions): Call {
     const stream = this.#request(method, headers)
+    this.#track(stream)
     const ended = new Promise<void>((resolve, reject) => {
       const reader = new MessageReader(this.#address, onMessage)
       let metadata: IncomingHttpHeaders = {}
@@ -152,6 +158,15 @@ export class Connection {
     this.#session.destroy()
     // After the proxy has announced that it stops, the session would wait for the peer to close the socket.
     this.#socket.destroy()
+  }
+
+  #track(stream: ClientHttp2Stream): void {
+    this.#openCalls++
+    // A stream has no id until the socket has connected.
+    if ((stream.id ?? 0) >= LAST_STREAM_ID) this.#isRetired = true
+    stream.once('close', () => {
+      if (--this.#openCalls === 0 && this.#isRetired) this.#session.close()
+    })
   }
 
   #request(method: Method, headers: OutgoingHttpHeaders): ClientHttp2Stream {

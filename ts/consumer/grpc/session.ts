@@ -36,8 +36,10 @@ export interface GroupContext extends SendBackContext {
 export interface GroupSettings {
   /** The proxy makes a dead letter of a message that has been delivered so often. */
   readonly maxAttempts: number
-  /** Whether a message can be handed back without using an attempt. */
-  readonly knowsSuspend: boolean
+  /** Whether the proxy passes on that a message which is handed back is to use no attempt. */
+  readonly forwardsSuspend: boolean
+  /** The group has `consumeMessageOrderly`, so the proxy pops in order, whatever a receive asks for. */
+  readonly isOrderly: boolean
 }
 
 export function resource(name: string): Field[] {
@@ -60,7 +62,7 @@ export class Session {
   /** The proxy has one group for each id, and the members of a process share the id of their instance. */
   readonly #clientId: string
   readonly #tls: TlsRenewal | undefined
-  /** Also those that the proxy has told to go away, and whose last calls are still in flight. */
+  /** Also those that take no further calls, but whose last calls are still in flight. */
   readonly #connections = new Set<Connection>()
   readonly #calls = new Set<Call>()
   #connection: Connection | undefined
@@ -260,9 +262,11 @@ export class Session {
 }
 
 function groupSettingsOf(settings: Decoded): GroupSettings {
+  const subscription = settings.message(6)
   return {
     maxAttempts: settings.message(3).number(1),
     // The proxy tells no version. It has learnt `suspend` in 5.5.0, together with the limit of a lite topic's name.
-    knowsSuspend: settings.message(6).has(7)
+    forwardsSuspend: subscription.has(7),
+    isOrderly: subscription.number(3) !== 0
   }
 }

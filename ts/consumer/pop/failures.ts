@@ -59,7 +59,7 @@ export async function storeCopy(
 ): Promise<void> {
   const { context } = transport
   if (!isOfProxy(checkpoint)) return sendCopyOrReference(context, message, retry)
-  // Nothing is read in order through a proxy, so this is a dead letter.
+  // No retry topic is popped through a proxy, so this is a dead letter.
   const forward = (): Promise<void> => transport.deadLetter(checkpoint, message.queueOffsetNumber)
   if (retry.failure === undefined) return forward()
   try {

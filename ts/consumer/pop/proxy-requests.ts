@@ -2,11 +2,13 @@
 import { ConfigError, NotSupportedError, ProtocolError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { RequestCode } from '../../remoting/request-code.js'
+import { knowsSuspend } from '../../remoting/version.js'
 import { pause, pauseInBackground } from '../../timers.js'
 import type { Change, PopRequest, PopResponse } from './requests.js'
 import { isReadInOrder } from './requests.js'
 import type { ProxyCheckpoint } from './transport.js'
 import { PROXY_POLL_MS } from './transport.js'
+import { ProxiedVersions } from './proxied-versions.js'
 import { waitingRetries } from './proxy-offsets.js'
 import type { Field } from '../grpc/protobuf.js'
 import { Decoded } from '../grpc/protobuf.js'
@@ -27,6 +29,7 @@ const SECOND_TRY_MS = 500
 export class ProxyRequests {
   readonly #context: GroupContext
   readonly #session: Session
+  readonly #versions: ProxiedVersions
   readonly #group: Field
   /** The group's limit that was last compared with the consumer's own. */
   #checkedMaxAttempts = 0
@@ -36,6 +39,7 @@ export class ProxyRequests {
   constructor(context: GroupContext, address: string) {
     this.#context = context
     this.#session = new Session(context, address)
+    this.#versions = new ProxiedVersions(context, address)
     this.#group = [1, resource(context.config.consumerGroup)]
   }
 
@@ -47,15 +51,18 @@ export class ProxyRequests {
     this.#checkSupported(request)
     const settings = await this.#settings(request.subscription.topic)
     this.#compareLimits(settings)
-    const { records, checkpoints, checkpointOfEach } = await this.#receive(request)
+    // An orderly queue is redelivered from its first unacknowledged message, with an attempt for each later one of the
+    // batch. So those would run again after a failure, or become dead letters without having run.
+    const maxMessages = settings.isOrderly ? Math.min(request.maxMessages, 1) : request.maxMessages
+    const { records, checkpoints, checkpointOfEach } = await this.#receive({ ...request, maxMessages })
     return {
       records,
       checkpoints,
       checkpointOfEach,
       // The proxy does not say what is left.
-      hasMore: request.maxMessages > 0 && checkpointOfEach.length >= request.maxMessages,
+      hasMore: maxMessages > 0 && checkpointOfEach.length >= maxMessages,
       restPriority: undefined,
-      countsReleases: !settings.knowsSuspend,
+      countsReleases: this.#countsReleases(settings, request.brokerName),
       heldAfterMs: this.#heldAfterMs
     }
   }
@@ -124,6 +131,11 @@ export class ProxyRequests {
     }
   }
 
+  /** Apache's broker counts every redelivery of an orderly queue. */
+  #countsReleases({ forwardsSuspend, isOrderly }: GroupSettings, brokerName: string): boolean {
+    return isOrderly || !forwardsSuspend || !knowsSuspend(this.#versions.of(brokerName))
+  }
+
   #checkSupported({ subscription: { topic }, renews, invisibleTimeMs }: PopRequest): void {
     const { instance, retryTopic } = this.#context
     const refusal = (reason: string): Error =>
@@ -162,6 +174,7 @@ export class ProxyRequests {
     if (topic === this.#context.retryTopic) await this.#reportWaitingRetries(request)
     // The proxy would hold even a receive of no messages.
     if (maxMessages === 0 || topic === this.#context.retryTopic) return NOTHING
+    await this.#versions.update(brokerName, topic)
     const invisibleTime = Math.max(request.invisibleTimeMs, MIN_INVISIBLE_TIME_MS)
     const queue: Field[] = [
       [1, resource(topic)],
