@@ -115,6 +115,8 @@ export function guarded(callback: () => void): void {
  */
 export interface Instrumented<Event> {
   readonly event: Event
+  /** The client's `namespace`, or else its `namespaceV2`. */
+  readonly namespace: string | undefined
   /** Called when the operation has ended. Without any, the event is not kept or updated. */
   readonly onEnd: (() => void)[]
 }

@@ -1,7 +1,8 @@
 import type { Attributes } from '@opentelemetry/api'
+import type { Instrumented } from '../diagnostics.js'
 import type { RocketMQError } from '../errors.js'
 import { SendError, toError } from '../errors.js'
-import { messageTypeOf } from '../message/message-type.js'
+import { MessageType, messageTypeOf } from '../message/message-type.js'
 import type { Message } from '../message/message.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
@@ -10,8 +11,9 @@ import type { ProcessEvent } from '../consumer/listener/process-event.js'
 import type { SendEvent } from '../producer/send/event.js'
 
 /**
- * Attributes that follow OpenTelemetry's semantic conventions for messaging and for RocketMQ (`messaging.rocketmq.*`,
- * which the newest draft calls `rocketmq.*`).
+ * Attributes that follow OpenTelemetry's semantic conventions for messaging and for RocketMQ. The conventions have
+ * renamed `messaging.system` to `messaging.system.name`, and `messaging.rocketmq.*` to `rocketmq.*`. Tools read either
+ * name, so both are set.
  *
  * @packageDocumentation
  */
@@ -23,52 +25,64 @@ export const SCOPE = 'rocketmq-native'
 export const SEND = 'send'
 export const PROCESS = 'process'
 
-const MESSAGE_TYPES: Readonly<Record<string, string>> = {
-  Normal_Msg: 'normal',
-  Delay_Msg: 'delay',
-  Trans_Msg_Half: 'transaction'
-}
+const SYSTEM = 'rocketmq'
 
 /** What the spans and metrics of sends share. */
 function sendAttributes({ topic }: SendEvent): Attributes {
   return {
-    'messaging.system': 'rocketmq',
+    'messaging.system': SYSTEM,
+    'messaging.system.name': SYSTEM,
     'messaging.operation.name': SEND,
     'messaging.operation.type': SEND,
     'messaging.destination.name': topic
   }
 }
 
-/** What a sampler sees of a send: those that the conventions ask for and that are known yet, and the tag. */
-export function sendSamplingAttributes(event: SendEvent): Attributes {
+/** All that is known at the start of a send, since a sampler may decide by any of it. */
+export function sendStartAttributes({ event, namespace }: Instrumented<SendEvent>): Attributes {
+  const { clientId, bodyBytes, batch, messages } = event
   const attributes = sendAttributes(event)
-  if (!event.batch) addTag(event.messages[0]!, attributes)
-  return attributes
-}
-
-/** The other attributes that are known at the start of a send. */
-export function sendDetails({ clientId, bodyBytes, batch, messages }: SendEvent): Attributes {
-  const attributes: Attributes = { 'messaging.client.id': clientId, 'messaging.message.body.size': bodyBytes }
+  addClient(clientId, namespace, attributes)
+  attributes['messaging.message.body.size'] = bodyBytes
   if (batch) attributes['messaging.batch.message_count'] = messages.length
   else addSentMessage(messages[0]!, attributes)
   return attributes
 }
 
+function addClient(clientId: string, namespace: string | undefined, attributes: Attributes): void {
+  attributes['messaging.client.id'] = clientId
+  if (namespace !== undefined) attributes['messaging.rocketmq.namespace'] = attributes['rocketmq.namespace'] = namespace
+}
+
 function addSentMessage(message: Message, attributes: Attributes): void {
   const { delayTimeLevel, deliverTimeMs } = message
-  const type = MESSAGE_TYPES[messageTypeOf(message)]
-  if (type !== undefined) attributes['messaging.rocketmq.message.type'] = type
-  addKeys(message, attributes)
-  if (delayTimeLevel > 0) attributes['messaging.rocketmq.message.delay_time_level'] = delayTimeLevel
-  if (deliverTimeMs > 0) attributes['messaging.rocketmq.message.delivery_timestamp'] = deliverTimeMs
+  attributes['messaging.rocketmq.message.type'] = attributes['rocketmq.message.type'] = typeOf(message)
+  addLabels(message, attributes)
+  if (delayTimeLevel > 0) {
+    attributes['messaging.rocketmq.message.delay_time_level'] = delayTimeLevel
+    attributes['rocketmq.message.delay_time_level'] = delayTimeLevel
+  }
+  if (deliverTimeMs > 0) {
+    attributes['messaging.rocketmq.message.delivery_timestamp'] = deliverTimeMs
+    attributes['rocketmq.message.delivery_timestamp'] = deliverTimeMs
+  }
 }
 
-function addTag({ tags }: Message | MessageExt, attributes: Attributes): void {
-  if (tags !== undefined) attributes['messaging.rocketmq.message.tag'] = tags
+function typeOf(message: Message): 'normal' | 'fifo' | 'delay' | 'transaction' {
+  const type = messageTypeOf(message)
+  if (type === MessageType.Delay_Msg) return 'delay'
+  if (type === MessageType.Trans_Msg_Half) return 'transaction'
+  return message.orderingKey === undefined ? 'normal' : 'fifo'
 }
 
-function addKeys({ keys }: Message | MessageExt, attributes: Attributes): void {
-  if (keys !== undefined) attributes['messaging.rocketmq.message.keys'] = keys.split(KEY_SEPARATOR)
+function addLabels({ tags, keys, orderingKey }: Message | MessageExt, attributes: Attributes): void {
+  if (tags !== undefined) attributes['messaging.rocketmq.message.tag'] = attributes['rocketmq.message.tag'] = tags
+  if (keys !== undefined) {
+    attributes['messaging.rocketmq.message.keys'] = attributes['rocketmq.message.keys'] = keys.split(KEY_SEPARATOR)
+  }
+  if (orderingKey !== undefined) {
+    attributes['messaging.rocketmq.message.group'] = attributes['rocketmq.message.group'] = orderingKey
+  }
 }
 
 /** The attributes added on completion. */
@@ -108,29 +122,22 @@ function sendErrorType(error: RocketMQError): string {
 /** What the spans and metrics of listener calls share. */
 function processAttributes({ topic, consumerGroup, messageQueue }: ProcessEvent): Attributes {
   const attributes = queueAttributes(topic, consumerGroup, messageQueue)
-  attributes['messaging.system'] = 'rocketmq'
+  attributes['messaging.system'] = attributes['messaging.system.name'] = SYSTEM
   attributes['messaging.operation.name'] = PROCESS
   attributes['messaging.operation.type'] = PROCESS
   return attributes
 }
 
-/** What a sampler sees of a listener call: those that the conventions ask for, and the tag. */
-export function processSamplingAttributes(event: ProcessEvent): Attributes {
+/** All that is known at the start of a listener call, as for a send. */
+export function processStartAttributes({ event, namespace }: Instrumented<ProcessEvent>): Attributes {
+  const { clientId, messages } = event
   const attributes = processAttributes(event)
-  if (event.messages.length === 1) addTag(event.messages[0]!, attributes)
-  return attributes
-}
-
-/** The other attributes that are known at the start of a listener call. */
-export function processDetails({ clientId, messages }: ProcessEvent): Attributes {
-  const attributes: Attributes = {
-    'messaging.client.id': clientId,
-    'messaging.message.body.size': messages.reduce((sum, { bodyLength }) => sum + bodyLength, 0)
-  }
+  addClient(clientId, namespace, attributes)
+  attributes['messaging.message.body.size'] = messages.reduce((sum, { bodyLength }) => sum + bodyLength, 0)
   if (messages.length > 1) attributes['messaging.batch.message_count'] = messages.length
   else {
     attributes['messaging.message.id'] = messages[0]!.msgId
-    addKeys(messages[0]!, attributes)
+    addLabels(messages[0]!, attributes)
   }
   return attributes
 }

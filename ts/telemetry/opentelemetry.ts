@@ -52,7 +52,7 @@ export interface Instrumentation extends Disposable {
  *
  * | Attribute of a send span | Value |
  * | --- | --- |
- * | `messaging.system` | `rocketmq` |
+ * | `messaging.system.name` | `rocketmq` |
  * | `messaging.operation.name`, `messaging.operation.type` | `send` |
  * | `messaging.destination.name` | The topic |
  * | `messaging.destination.partition.id` | `brokerName:queueId` |
@@ -60,17 +60,21 @@ export interface Instrumentation extends Disposable {
  * | `messaging.message.id` | The unique id; not for batches |
  * | `messaging.message.body.size` | Bytes before compression |
  * | `messaging.batch.message_count` | Only for batches |
- * | `messaging.rocketmq.message.type` | `normal`, `delay` or `transaction`; not for batches |
- * | `messaging.rocketmq.message.tag`, `.keys`, `.delay_time_level`, `.delivery_timestamp` | If the message has them; not for batches |
+ * | `rocketmq.namespace` | The option `namespace`, or else `namespaceV2`, if one is set |
+ * | `rocketmq.message.type` | `normal`, `fifo` (with an ordering key), `delay` or `transaction`; not for batches |
+ * | `rocketmq.message.group` | The ordering key, if the message has one; not for batches |
+ * | `rocketmq.message.tag`, `.keys`, `.delay_time_level`, `.delivery_timestamp` | If the message has them; not for batches |
  * | `server.address`, `server.port` | The broker of the last attempt |
  * | `error.type` | The broker's response code, or else the error's code, such as `RMQ_TIMEOUT` |
  *
- * A process span has the same attributes for system, operation, topic, partition, client, id, size, count, tag and keys. It adds
- * `messaging.consumer.group.name`, and `error.type` if the call fails. The latest draft of the semantic conventions renames
- * `messaging.rocketmq.*` to `rocketmq.*`.
+ * A process span has the same attributes for system, operation, topic, partition, client, namespace, id, size, count, ordering key,
+ * tag and keys. It adds `messaging.consumer.group.name`, and `error.type` if the call fails.
  *
- * A sampler sees the links, and the attributes for system, operation, topic and tag. For a process span it also sees
- * partition and group. The other attributes are added after the start, and only to a span that is recorded.
+ * The names that the semantic conventions have deprecated are set too: `messaging.system` beside `messaging.system.name`, and
+ * `messaging.rocketmq.*` beside each `rocketmq.*`.
+ *
+ * A sampler sees the links, and all attributes that are known at the start. The error, and a send's id, partition and server, are
+ * added at the end.
  *
  * The metrics of sends and listener calls have the attributes for system, operation, topic, partition and error, and the server or the
  * group. The lag has topic, partition and group. The count of expired messages has only the group.

@@ -3,7 +3,7 @@ import { ROOT_CONTEXT, SpanKind, SpanStatusCode, context, trace } from '@opentel
 import type { ProcessEvent } from '../consumer/listener/process-event.js'
 import type { Instrumented } from '../diagnostics.js'
 import { toError } from '../errors.js'
-import { PROCESS, processDetails, processErrorType, processSamplingAttributes } from './attributes.js'
+import { PROCESS, processErrorType, processStartAttributes } from './attributes.js'
 import { creationLinks, sentContext } from './creation-context.js'
 import { guarded } from './guarded.js'
 import type { MetricsSource } from './metrics.js'
@@ -21,13 +21,14 @@ export class ProcessTelemetry {
   }
 
   /** Starts a span that links to the send spans, and is active while the listener runs. */
-  start({ event, onEnd }: Instrumented<ProcessEvent>): void {
+  start(call: Instrumented<ProcessEvent>): void {
+    const { event, onEnd } = call
     const metrics = this.#metrics.current
     const contexts = event.messages.map(sentContext)
     // The messages of a batch may have different contexts and baggage.
     const sent = contexts.length === 1 ? contexts[0]! : ROOT_CONTEXT
     const links = creationLinks(contexts)
-    const options = { kind: SpanKind.CONSUMER, attributes: processSamplingAttributes(event), links }
+    const options = { kind: SpanKind.CONSUMER, attributes: processStartAttributes(call), links }
     const span = this.#tracer.startSpan(`${PROCESS} ${event.topic}`, options, this.#asChild ? sent : ROOT_CONTEXT)
     const own = trace.setSpan(sent, span)
     event.within = listener => context.with(own, listener)
@@ -37,8 +38,6 @@ export class ProcessTelemetry {
     }
     if (!span.isRecording()) return span.end()
     onEnd.push(() => guarded(() => endSpan(span, event)))
-    // Not at the end, where they would overwrite what the listener has set.
-    span.setAttributes(processDetails(event))
   }
 }
 

@@ -3,7 +3,7 @@ import { SpanKind, SpanStatusCode, context, propagation, trace } from '@opentele
 import type { Instrumented } from '../diagnostics.js'
 import type { SendEvent } from '../producer/send/event.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
-import { SEND, sendDetails, sendEndAttributes, sendSamplingAttributes } from './attributes.js'
+import { SEND, sendEndAttributes, sendStartAttributes } from './attributes.js'
 import { creationLinks, sentContext } from './creation-context.js'
 import { guarded } from './guarded.js'
 import type { MetricsSource } from './metrics.js'
@@ -18,13 +18,14 @@ export class SendTelemetry {
     this.#metrics = metrics
   }
 
-  start({ event, onEnd }: Instrumented<SendEvent>): void {
+  start(send: Instrumented<SendEvent>): void {
+    const { event, onEnd } = send
     // The sends of message trace are not instrumented.
     if (event.producerGroup.startsWith(TRACE_GROUP_PREFIX)) return
     const metrics = this.#metrics.current
     const parent = context.active()
     const links = creationLinks(event.messages.map(sentContext))
-    const options = { kind: SpanKind.PRODUCER, attributes: sendSamplingAttributes(event), links }
+    const options = { kind: SpanKind.PRODUCER, attributes: sendStartAttributes(send), links }
     const span = this.#tracer.startSpan(`${SEND} ${event.topic}`, options, parent)
     // The span must end even if the propagator throws.
     guarded(() => propagation.inject(trace.setSpan(parent, span), event.properties))
@@ -34,8 +35,6 @@ export class SendTelemetry {
     }
     if (!span.isRecording()) return span.end()
     onEnd.push(() => guarded(() => endSpan(span, event)))
-    // Not at the end, because the caller may change its message once the call returns.
-    span.setAttributes(sendDetails(event))
   }
 }
 

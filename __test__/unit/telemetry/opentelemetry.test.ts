@@ -125,15 +125,20 @@ describe('instrument()', () => {
       code: SpanStatusCode.UNSET,
       hasMessageId: true,
       'messaging.system': 'rocketmq',
+      'messaging.system.name': 'rocketmq',
       'messaging.operation.name': 'send',
       'messaging.operation.type': 'send',
       'messaging.destination.name': 'T',
       'messaging.destination.partition.id': 'a:0',
       'messaging.message.body.size': 4,
       'messaging.rocketmq.message.type': 'delay',
+      'rocketmq.message.type': 'delay',
       'messaging.rocketmq.message.tag': 'x',
+      'rocketmq.message.tag': 'x',
       'messaging.rocketmq.message.keys': ['k1', 'k2'],
+      'rocketmq.message.keys': ['k1', 'k2'],
       'messaging.rocketmq.message.delay_time_level': 3,
+      'rocketmq.message.delay_time_level': 3,
       'server.address': 'a',
       'server.port': 10911
     })
@@ -191,6 +196,7 @@ describe('instrument()', () => {
     await assert.rejects(at.producer.send({ topic: 'T', body: '' }))
     const attributes: Attributes = {
       'messaging.system': 'rocketmq',
+      'messaging.system.name': 'rocketmq',
       'messaging.operation.name': 'send',
       'messaging.operation.type': 'send',
       'messaging.destination.name': 'T',

@@ -24,6 +24,7 @@ import type { MessageExt } from '../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
+import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { type InstrumentOptions, instrument } from '../../../ts/telemetry/opentelemetry.js'
 import { FakeRemoting } from '../../support/fakes/fake-remoting.js'
@@ -34,15 +35,22 @@ const CARRIED: Readonly<Record<string, string>> = {
   traceparent: `00-${TRACE_ID}-b7ad6b7169203331-01`,
   baggage: 'tenant=t1'
 }
+const SYSTEM = { 'messaging.system': 'rocketmq', 'messaging.system.name': 'rocketmq' }
 const OF_CALL = {
-  'messaging.system': 'rocketmq',
+  ...SYSTEM,
   'messaging.operation.name': 'process',
   'messaging.operation.type': 'process',
   'messaging.destination.name': 'T',
   'messaging.consumer.group.name': 'cg',
   'messaging.destination.partition.id': 'a:2'
 }
-const TAG = { 'messaging.rocketmq.message.tag': 'paid' }
+
+/** Attributes of RocketMQ, each under its current and its deprecated name. */
+function underBothNames(attributes: Attributes): Attributes {
+  const entries = Object.entries(attributes)
+  const withPrefix = (prefix: string) => entries.map(([name, value]) => [prefix + name, value] as const)
+  return Object.fromEntries([...withPrefix('rocketmq.'), ...withPrefix('messaging.rocketmq.')])
+}
 
 /** Instruments the process for one test, with a sampler that notes what it sees. */
 function instrumented(t: TestContext, decision: SamplingDecision, options: InstrumentOptions = {}) {
@@ -63,7 +71,7 @@ function instrumented(t: TestContext, decision: SamplingDecision, options: Instr
 /** A stand-in for a received message, which notes the fields and properties that are read. */
 function received(reads: string[] = []): MessageExt {
   const getProperty = (name: string): string | undefined => (reads.push(name), CARRIED[name])
-  const fields = { topic: 'T', msgId: 'id', tags: 'paid', keys: 'k1 k2', bodyLength: 4, getProperty }
+  const fields = { topic: 'T', msgId: 'id', tags: 'paid', keys: 'k1 k2', orderingKey: 'o', bodyLength: 4, getProperty }
   return new Proxy(fields as unknown as MessageExt, {
     get(target, name) {
       if (name !== 'getProperty') reads.push(String(name))
@@ -87,12 +95,15 @@ function call(listener: () => unknown, messages = [received()]): unknown {
   return observed(listener, CONCURRENT_STATUSES, consumer)(messages, callContext)
 }
 
-async function startProducer(t: TestContext): Promise<{ producer: Producer; remoting: FakeRemoting }> {
+async function startProducer(
+  t: TestContext,
+  options: Partial<ProducerOptions> = {}
+): Promise<{ producer: Producer; remoting: FakeRemoting }> {
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 1 } })
   remoting.onSend = ({ pending }) => pending.onSent(0, 0, 0, 0, '0A00000100002A9F0000000000000001', true, undefined)
   const producer = new Producer(
-    { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' },
+    { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', ...options },
     new ClientRegistry(() => remoting)
   )
   await producer.start()
@@ -137,42 +148,40 @@ describe('a listener call', () => {
     assert.deepEqual(seen, ['wrapper', true])
   })
 
-  it('shows a sampler its queue, group, tag and links, and its recorded span has all attributes', t => {
+  it('shows a sampler its links, and all attributes of its span', t => {
     const { asked, spans } = instrumented(t, RECORD_AND_SAMPLED)
     call(() => undefined)
     call(() => undefined, [received(), received()])
+    const common = { ...OF_CALL, 'messaging.client.id': 'client', ...underBothNames({ namespace: 'shop' }) }
+    const single = {
+      ...common,
+      'messaging.message.body.size': 4,
+      'messaging.message.id': 'id',
+      ...underBothNames({ 'message.tag': 'paid', 'message.keys': ['k1', 'k2'], 'message.group': 'o' })
+    }
+    const batch = { ...common, 'messaging.message.body.size': 8, 'messaging.batch.message_count': 2 }
     assert.deepEqual(
       asked.map(({ attributes, links }) => [attributes, links.map(link => link.context.traceId)]),
       [
-        [{ ...OF_CALL, ...TAG }, [TRACE_ID]],
-        [OF_CALL, [TRACE_ID, TRACE_ID]]
+        [single, [TRACE_ID]],
+        [batch, [TRACE_ID, TRACE_ID]]
       ]
     )
-    const [single, batch] = spans.getFinishedSpans()
-    assert.deepEqual(single!.attributes, {
-      ...OF_CALL,
-      ...TAG,
-      'messaging.client.id': 'client',
-      'messaging.message.body.size': 4,
-      'messaging.message.id': 'id',
-      'messaging.rocketmq.message.keys': ['k1', 'k2']
-    })
-    assert.deepEqual(batch!.attributes, {
-      ...OF_CALL,
-      'messaging.client.id': 'client',
-      'messaging.message.body.size': 8,
-      'messaging.batch.message_count': 2
-    })
+    assert.deepEqual(
+      spans.getFinishedSpans().map(({ attributes }) => attributes),
+      [single, batch]
+    )
   })
 
-  it('that is not sampled reads the context once, and its end is not followed', t => {
+  it('that is not sampled reads each field once, and its end is not followed', t => {
     instrumented(t, NOT_RECORD)
     const [reads, result] = [[] as string[], Promise.resolve()]
     assert.equal(
       call(() => result, [received(reads)]),
       result
     )
-    assert.deepEqual(reads.filter(name => name !== 'topic').sort(), ['baggage', 'tags', 'traceparent', 'tracestate'])
+    const repeated = reads.filter((name, at) => name !== 'topic' && reads.indexOf(name) < at)
+    assert.deepEqual(repeated, [])
   })
 
   it('that is not sampled passes its trace and baggage on to what the listener sends', async t => {
@@ -223,16 +232,25 @@ describe('a listener call', () => {
 })
 
 describe('a send', () => {
-  it('shows a sampler its topic, tag and links', async t => {
+  it('shows a sampler its links, and all that is known at its start', async t => {
     const { asked } = instrumented(t, NOT_RECORD)
-    const { producer } = await startProducer(t)
-    await producer.send({ topic: 'T', body: 'body', tags: 'paid', keys: 'k', properties: CARRIED })
-    assert.deepEqual(asked[0]!.attributes, {
-      'messaging.system': 'rocketmq',
+    const { producer } = await startProducer(t, { namespaceV2: 'shop' })
+    await producer.send({ topic: 'T', body: 'body', tags: 'paid', keys: 'k', orderingKey: 'o', properties: CARRIED })
+    const { 'messaging.client.id': clientId, ...others } = asked[0]!.attributes
+    assert.match(String(clientId), /@/)
+    assert.deepEqual(others, {
+      ...SYSTEM,
       'messaging.operation.name': 'send',
       'messaging.operation.type': 'send',
       'messaging.destination.name': 'T',
-      ...TAG
+      'messaging.message.body.size': 4,
+      ...underBothNames({
+        namespace: 'shop',
+        'message.type': 'fifo',
+        'message.group': 'o',
+        'message.tag': 'paid',
+        'message.keys': ['k']
+      })
     })
     assert.equal(asked[0]!.links[0]?.context.traceId, TRACE_ID)
   })

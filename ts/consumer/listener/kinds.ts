@@ -114,7 +114,8 @@ function serviceOptions(
   const { consumerGroup, namespace } = config
   const timeoutMs = config.consumeTimeoutMs ?? config.consumeTimeout * 60_000
   const statusOf = statusReader(statuses, config.strictListenerResult, report)
-  const consumer = { clientId: instance.clientId, consumerGroup, namespace, timeoutMs, hooks, statusOf }
+  const { namespaceV2 } = instance.config
+  const consumer = { clientId: instance.clientId, consumerGroup, namespace, namespaceV2, timeoutMs, hooks, statusOf }
   return {
     listener: inOwnContext(observed(listeners.dispatch, statuses, consumer)),
     statusOf,

@@ -22,6 +22,7 @@ type Listener<Context, Result> = (messages: readonly MessageExt[], context: Cont
 export interface ObservedConsumer {
   readonly consumerGroup: string
   readonly namespace: string | undefined
+  readonly namespaceV2?: string | undefined
   readonly clientId: string
   /** How long a call may take, in milliseconds. */
   readonly timeoutMs: number
@@ -37,6 +38,7 @@ export function observed<Context extends QueueContext, Result>(
 ): Listener<Context, Result | Promise<Awaited<Result>>> {
   const { hooks, clientId } = consumer
   const consumerGroup = withoutNamespace(consumer.namespace, consumer.consumerGroup)
+  const namespace = consumer.namespace ?? consumer.namespaceV2
   return (messages, context) => {
     const isFollowed = hooks.anyConsume || processTracing.active
     if (!isFollowed && !instrumentedCalls.hasSubscribers) return listener(messages, context)
@@ -52,7 +54,7 @@ export function observed<Context extends QueueContext, Result>(
       within: undefined,
       success: false
     }
-    const instrumented: Instrumented<ProcessEvent> = { event, onEnd: [] }
+    const instrumented: Instrumented<ProcessEvent> = { event, namespace, onEnd: [] }
     instrumentedCalls.publish(instrumented)
     const work = (): Result => listener(messages, context)
     if (!isFollowed && instrumented.onEnd.length === 0) return runWithin(event.within, work)

@@ -97,10 +97,10 @@ type Start = (given: Message | readonly Message[], args: SendArguments, event: S
 export function traceSend(
   event: SendEvent,
   args: SendArguments,
-  namespace: string | undefined,
+  { namespace, namespaceV2 }: ProducerContext['config'],
   start: Start
 ): SendOutcome {
-  const instrumented: InstrumentedSend = { event, onEnd: [] }
+  const instrumented: InstrumentedSend = { event, namespace: namespace ?? namespaceV2, onEnd: [] }
   instrumentedSends.publish(instrumented)
   if (instrumented.onEnd.length > 0 || sendTracing.active) return follow(instrumented, args, namespace, start)
   return start(toBeSent(event, namespace), args, undefined)

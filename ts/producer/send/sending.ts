@@ -64,7 +64,7 @@ export class Sending<Body> {
 
   #sendTraced(given: Sendable<Body> | readonly Sendable<Body>[], args: SendArguments, mode: SendMode): SendOutcome {
     const event = newSendEvent(this.context, given, COMMUNICATION_MODES[mode])
-    return traceSend(event, args, this.context.config.namespace, (read, traced, followed) =>
+    return traceSend(event, args, this.context.config, (read, traced, followed) =>
       this.#send(read, traced, mode, followed)
     )
   }
