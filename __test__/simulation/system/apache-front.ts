@@ -26,6 +26,7 @@ const ONEWAY_FLAG = 2
 /** Longer than a few ticks of a client, so that the requests of a burst overtake each other. */
 const MAX_DELAY_MS = 10
 const BUSY_SHARE = 0.2
+const NO_LISTS_SHARE = 0.25
 /** About three of the service's messages. */
 const BUSY_MAX_LIST_BYTES = 700
 
@@ -34,15 +35,20 @@ const BUSY = {
   remark: '[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while'
 }
 const TOO_LARGE = { code: ResponseCode.SYSTEM_ERROR, remark: 'java.lang.RuntimeException: message body size exceeded' }
+const NO_LISTS = { code: ResponseCode.ILLEGAL_OPERATION, remark: 'this instance takes no batches' }
+
+const V4_8_0 = 373
 
 /** Makes one of our masters look like Apache's broker, by changing the frames on its link. */
 export class ApacheFront {
-  /** While it is true, some sends are refused, and so are all but small lists. */
+  /** While it is true, some sends are refused, and so are all large lists and some small ones. */
   isBusy = false
   #draws = 0
 
+  /** @param isOld whether it is like 4.8.0 with DLedger, which acknowledges lists that it never delivers */
   constructor(
     readonly name: string,
+    private readonly isOld: boolean,
     private readonly seed: number,
     private readonly trace: Trace
   ) {}
@@ -50,6 +56,7 @@ export class ApacheFront {
   intercept({ up, down }: Connection): void {
     const [toBroker, toClient] = [up.onBytes, down.onBytes]
     down.onBytes = frameReader((frame, bytes) => {
+      if (this.isOld) return toClient(encodeWithout({ ...frame, version: V4_8_0 }, FEATURE_FIELDS))
       toClient(hasAny(frame, FEATURE_FIELDS) ? encodeWithout(frame, FEATURE_FIELDS) : bytes)
     })
     up.onBytes = frameReader((frame, bytes) => {
@@ -63,20 +70,23 @@ export class ApacheFront {
   }
 
   #serve(send: NativeFrame, toBroker: (bytes: Buffer) => void, toClient: (bytes: Buffer) => void): void {
+    if (this.isOld && send.code === RequestCode.SEND_BATCH_MESSAGE) return toClient(acknowledgementOf(send))
     const refusal = this.#refusalOf(send)
     if (refusal === undefined) {
       this.#countList(send)
       return toBroker(encodeWithout(send, SEND_FIELDS))
     }
-    this.trace.count(refusal === BUSY ? 'refused as busy' : 'refused as too large', `by ${this.name}`)
+    this.trace.count(`refused with code ${refusal.code}`, `by ${this.name}`)
     if ((send.flag & ONEWAY_FLAG) !== 0) return
     toClient(encodeFrame({ ...send, ...refusal, flag: RESPONSE_FLAG, extFields: {}, body: Buffer.alloc(0) }))
   }
 
-  #refusalOf({ code, body }: NativeFrame): typeof BUSY | typeof TOO_LARGE | undefined {
+  #refusalOf({ code, body }: NativeFrame): { code: number; remark: string } | undefined {
     if (!this.isBusy) return undefined
     if (this.#random() < BUSY_SHARE) return BUSY
-    return code === RequestCode.SEND_BATCH_MESSAGE && body.length > BUSY_MAX_LIST_BYTES ? TOO_LARGE : undefined
+    if (code !== RequestCode.SEND_BATCH_MESSAGE) return undefined
+    if (body.length > BUSY_MAX_LIST_BYTES) return TOO_LARGE
+    return this.#random() < NO_LISTS_SHARE ? NO_LISTS : undefined
   }
 
   #countList({ code, body: list }: NativeFrame): void {
@@ -91,6 +101,11 @@ export class ApacheFront {
   #random(): number {
     return createHash('sha256').update(`${this.seed} ${this.name} ${this.#draws++}`).digest().readUInt32BE() / 2 ** 32
   }
+}
+
+function acknowledgementOf(send: NativeFrame): Buffer {
+  const extFields = { msgId: '7F00000100002A9F0000000000000000', queueId: send.extFields['e']!, queueOffset: '0' }
+  return encodeFrame({ ...send, code: 0, flag: RESPONSE_FLAG, extFields, body: Buffer.alloc(0) })
 }
 
 function hasAny({ extFields }: NativeFrame, names: readonly string[]): boolean {

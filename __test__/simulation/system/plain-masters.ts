@@ -13,7 +13,7 @@ const STANDSTILL_MS = 250
 
 export const MASTER_NAMES = ['broker-a', 'broker-b', 'broker-c']
 
-/** The masters that look like Apache's to the clients, and the seed of their delays and refusals. */
+/** The masters that look like Apache's to the clients, the second of them like an old one, and the seed of their delays and refusals. */
 export interface ApacheSpec {
   readonly masters: readonly string[]
   readonly seed: number
@@ -55,7 +55,7 @@ export class PlainMasters extends Cluster {
   /** It applies only to later connections. */
   imitateApache({ masters, seed }: ApacheSpec, trace: Trace): void {
     for (const { name, link } of this.machines.filter(machine => masters.includes(machine.name))) {
-      const front = new ApacheFront(name, seed, trace)
+      const front = new ApacheFront(name, name === masters[1], seed, trace)
       link.onConnection = connection => front.intercept(connection)
       this.apacheFronts.push(front)
     }

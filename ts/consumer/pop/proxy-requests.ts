@@ -2,7 +2,7 @@
 import { ConfigError, NotSupportedError, ProtocolError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { RequestCode } from '../../remoting/request-code.js'
-import { knowsSuspend } from '../../remoting/version.js'
+import { capabilitiesOf } from '../../remoting/capabilities.js'
 import { pause, pauseInBackground } from '../../timers.js'
 import type { Change, PopRequest, PopResponse } from './requests.js'
 import { isReadInOrder } from './requests.js'
@@ -133,7 +133,7 @@ export class ProxyRequests {
 
   /** Apache's broker counts every redelivery of an orderly queue. */
   #countsReleases({ forwardsSuspend, isOrderly }: GroupSettings, brokerName: string): boolean {
-    return isOrderly || !forwardsSuspend || !knowsSuspend(this.#versions.of(brokerName))
+    return isOrderly || !forwardsSuspend || !capabilitiesOf(this.#versions.of(brokerName)).knowsSuspend
   }
 
   #checkSupported({ subscription: { topic }, renews, invisibleTimeMs }: PopRequest): void {
