@@ -89,14 +89,12 @@ export async function replay(
   let total = 0
   if (reason === undefined) total = await admin.messages.countDeadLetters(group, { signal })
   else for await (const letter of admin.messages.deadLetters(group, { signal })) if (filter(letter)) total++
-  let sent = 0
   let reportedAt = 0
-  const onSent = (): void => {
-    sent++
+  const onProgress = (sent: number): void => {
     if (performance.now() - reportedAt < REPORT_EVERY_MS) return
     reportedAt = performance.now()
     report({ sent, total })
   }
-  await admin.messages.replay(group, { ...options, onSent, ...(reason !== undefined && { filter }) })
+  const sent = await admin.messages.replay(group, { ...options, onProgress, ...(reason !== undefined && { filter }) })
   return { sent, total: Math.max(sent, total) }
 }

@@ -167,10 +167,20 @@ describe('a replay', () => {
     await giveUp('Stopped', bodies)
     const stop = new AbortController()
     let sent = 0
-    const onSent = (): void => void (++sent === 40 && stop.abort())
-    await assert.rejects(admin.messages.replay('Stopped', { signal: stop.signal, onSent }), { code: 'RMQ_ABORTED' })
+    const onProgress = (count: number): void => void ((sent = count) === 40 && stop.abort())
+    await assert.rejects(admin.messages.replay('Stopped', { signal: stop.signal, onProgress }), { code: 'RMQ_ABORTED' })
     assert.equal(await admin.messages.replay('Stopped'), 300 - sent)
     assert.deepEqual(await bodiesIn('Stopped', 300), bodies)
+  })
+
+  it('sends nothing more once onSent has stopped it, by its signal or by its filter', async () => {
+    await giveUp('Trial', numbered('m', 200))
+    const stop = new AbortController()
+    let sent = 0
+    const onSent = (): void => void (++sent === 40 && stop.abort())
+    await assert.rejects(admin.messages.replay('Trial', { signal: stop.signal, onSent }), { code: 'RMQ_ABORTED' })
+    assert.equal(await admin.messages.countDeadLetters('Trial'), 160)
+    assert.equal(await admin.messages.replay('Trial', { onSent, filter: () => sent < 80 }), 40)
   })
 
   it('neither loses a dead letter that fails within a batch, nor repeats the others', async () => {

@@ -24,13 +24,18 @@ export interface Outcome {
 export class ReplayBatches {
   readonly #requests: AdminRequests
   readonly #redelivery: GroupRedelivery | undefined
+  readonly #maxSize: number
   /** By topic. */
   readonly #keepsOrder = new Map<string, boolean>()
   /** It begins at one, so that a missing permission or a diverted copy shows before many are sent. */
   #size = 1
 
-  /** @param redelivery undefined for a replay to the original topics */
-  constructor(requests: AdminRequests, redelivery: GroupRedelivery | undefined) {
+  /**
+   * @param redelivery undefined for a replay to the original topics
+   * @param grows false keeps every batch at one dead letter
+   */
+  constructor(requests: AdminRequests, redelivery: GroupRedelivery | undefined, grows: boolean) {
+    this.#maxSize = grows ? MAX_LETTERS : 1
     this.#requests = requests
     this.#redelivery = redelivery
   }
@@ -61,7 +66,7 @@ export class ReplayBatches {
     const startMs = timers.now()
     const outcomes = await Promise.all(batch.map(letter => this.#sendOne(letter)))
     if (timers.now() - startMs > SLOW_BATCH_MS) this.#size = Math.ceil(batch.length / 2)
-    else this.#size = Math.min(Math.max(this.#size, 2 * batch.length), MAX_LETTERS)
+    else this.#size = Math.min(Math.max(this.#size, 2 * batch.length), this.#maxSize)
     return outcomes
   }
 

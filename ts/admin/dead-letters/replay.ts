@@ -32,8 +32,13 @@ export interface ReplaySelection {
   readonly filter?: (letter: MessageExt) => boolean
   /** Replays only these dead letters, without scanning the dead-letter topic. @default every dead letter */
   readonly letters?: readonly MessageExt[]
-  /** Called after each replayed dead letter. */
+  /**
+   * Called after each replayed dead letter. Together with `signal` or `filter` it can stop the replay at an exact point, so
+   * the dead letters then go one at a time.
+   */
   readonly onSent?: (letter: MessageExt) => void
+  /** Called with the number of dead letters replayed so far. Further ones may already have been sent. */
+  readonly onProgress?: (sent: number) => void
 }
 
 interface Pass extends ReplaySelection {
@@ -55,7 +60,12 @@ export async function replayDeadLetters(
     options.onlyGroup === true && queues.length > 0
       ? await GroupRedelivery.open(requests, clients, group, options)
       : undefined
-  return new Replay(requests, new ReplayBatches(requests, redelivery), options).run(queues)
+  return new Replay(requests, new ReplayBatches(requests, redelivery, !isSteered(options)), options).run(queues)
+}
+
+/** Whether what the caller hears of one dead letter may decide whether the next is sent. */
+function isSteered({ onSent, signal, filter }: ReplayOptions & ReplaySelection): boolean {
+  return onSent !== undefined && (signal !== undefined || filter !== undefined)
 }
 
 /** One call of {@link replayDeadLetters}. */
@@ -138,6 +148,7 @@ class Replay {
       } else {
         this.#options.onSent?.(letter)
         this.#sent++
+        this.#options.onProgress?.(this.#sent)
       }
     }
     if (failure !== undefined) throw failure

@@ -329,7 +329,8 @@ export class MessageAdmin {
   /**
    * Replays the dead letters of a group to their original topics, oldest first. Each copy has a new `msgId`, and the original one
    * in the property `__ORIGINAL_MSG_ID`. The dead letters stay stored, and brokers record which were replayed, so the next call skips
-   * them. A `signal` stops the replay once the copies in flight, at most 100, are sent and recorded.
+   * them. A `signal` stops the replay once the copies in flight, at most 100, are sent and recorded. If `onSent` aborts it,
+   * no further one is sent.
    *
    * A replay that skips dead letters, by `filter` or `letters`, records its progress in the topic `%REPLAY%<group>`, which it creates.
    *

@@ -307,12 +307,12 @@ async function replay(terminal: Terminal, options: Options): Promise<void> {
     let sent = 0
     try {
       using bar = new ProgressBar(terminal.stderr, grouped)
-      const onSent = (): void => bar.update(++sent, total)
+      const onProgress = (count: number): void => bar.update((sent = count), total)
       await admin.messages.replay(group, {
         all,
         onlyGroup,
         signal,
-        onSent,
+        onProgress,
         ...(isSelective && (letters === undefined ? { filter: filterOf(options) } : { letters }))
       })
     } catch (error) {
