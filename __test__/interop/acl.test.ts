@@ -16,6 +16,7 @@ import {
 } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { ACCESS_DENIED, allowInFile } from '../support/background-errors.js'
+import { Stage } from '../support/checks/hand-over.js'
 import { Cli } from '../support/cli.js'
 import { bodiesIn } from '../support/clients/stored.js'
 import { TemporaryDirectory } from '../support/owned.js'
@@ -135,6 +136,26 @@ describe("our client on Apache's broker with ACL 2.0", () => {
     await allow('Group:workers_Jobs')
     await until('the permission applies', () => consumer.changeInvisibleTime(retry!, 60_000).then(() => true))
     assert.equal(await consumer.ack(retry!), true)
+  })
+
+  it('a member with Sub on its group and its topic can claim queues', async t => {
+    const credentials = { accessKey: 'claimer', secretKey: 'the-secret-of-claimer' }
+    const stage = await Stage.open(t, nameServer.address, 1, ADMIN)
+    await stage.admin.access.createUser('claimer', { password: credentials.secretKey })
+    await stage.admin.access.allow(
+      'User:claimer',
+      ['Topic', 'Group'].map(kind => ({ resource: `${kind}:${stage.name}`, actions: ['Sub'], decision: 'Allow' }))
+    )
+    async function join(member: string): Promise<PushConsumer> {
+      const consumer = new PushConsumer({ ...stage.optionsOf(member), credentials })
+      consumer.subscribe(stage.name, '*', stage.handle(member))
+      await stage.start(consumer)
+      return consumer
+    }
+    await join('b')
+    await stage.send(['slow'])
+    await stage.called('b slow')
+    await stage.waitsForLock(await join('a'))
   })
 
   it('an admin client makes a user, allows it a topic, and takes that back', async () => {

@@ -10,8 +10,10 @@ import {
   MessageQueue,
   Producer,
   PushConsumer,
-  type PushConsumerOptions
+  type PushConsumerOptions,
+  type SessionCredentialsInit
 } from '../../../ts/index.js'
+import { retryTopicOf } from '../../../ts/message/topics.js'
 import { KILLED, NOT_FOUND, OUTAGE, allow } from '../background-errors.js'
 import { KillableRegistry } from '../clients/killable.js'
 import { until } from '../until.js'
@@ -34,18 +36,27 @@ export class Stage {
   readonly #clients: { shutdown(): Promise<void> }[] = []
   #brokerName = ''
 
-  private constructor(readonly namesrvAddr: string) {
-    this.admin = new Admin({ namesrvAddr, onError: allow(OUTAGE) })
+  private constructor(
+    readonly namesrvAddr: string,
+    credentials: SessionCredentialsInit | undefined
+  ) {
+    this.admin = new Admin({ namesrvAddr, credentials, onError: allow(OUTAGE) })
     this.#producer = new Producer({
       namesrvAddr,
+      credentials,
       producerGroup: this.name,
       sendMsgTimeout: 30_000,
       onError: allow(OUTAGE)
     })
   }
 
-  static async open(t: TestContext, namesrvAddr: string, queues = 1): Promise<Stage> {
-    const stage = new Stage(namesrvAddr)
+  static async open(
+    t: TestContext,
+    namesrvAddr: string,
+    queues = 1,
+    credentials?: SessionCredentialsInit
+  ): Promise<Stage> {
+    const stage = new Stage(namesrvAddr, credentials)
     t.after(() => stage.#close())
     await Promise.all([stage.admin.start(), stage.#producer.start()])
     await stage.admin.topics.create(stage.name, { readQueueNums: queues, writeQueueNums: queues })
@@ -68,6 +79,13 @@ export class Stage {
   async send(bodies: readonly string[], queueId = 0, keys?: string): Promise<void> {
     const queue = new MessageQueue(this.name, this.#brokerName, queueId)
     for (const body of bodies) await this.#producer.send({ topic: this.name, body, ...(keys && { keys }) }, queue)
+  }
+
+  /** Sends a message that is due in two hours to the retry topic, and returns the topic that has stored it. */
+  async sendToRetryTopic(): Promise<string> {
+    const topic = retryTopicOf(this.name)
+    const { offsetMsgId } = await this.#producer.send({ topic, body: 'copy', delayTimeLevel: 18 })
+    return (await until('it is stored', () => this.admin.messages.find(topic, offsetMsgId))).storedTopic
   }
 
   optionsOf(member: string) {
@@ -129,6 +147,16 @@ export function handOverChecks(nameServer: () => string): void {
     stage.finish('slow')
     await stage.called('a later')
     assert.deepEqual(stage.calls, ['b slow', 'b quick', 'a later'])
+  })
+
+  it('a copy for the retry topic does not become a dead letter while the next owner waits', async t => {
+    const stage = await Stage.open(t, nameServer())
+    await stage.join('b')
+    await stage.send(['slow'])
+    await stage.called('b slow')
+    await stage.waitsForLock(await stage.join('a'))
+    // Members send such a copy for a static topic, and after a failed send-back.
+    assert.equal(await stage.sendToRetryTopic(), 'SCHEDULE_TOPIC_XXXX')
   })
 
   it('the next owner waits for the body of a loop', async t => {

@@ -1,7 +1,10 @@
+import type { QueueLockSet } from '../../client/broker-api.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { toError } from '../../errors.js'
+import { BrokerError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { retryTopicOf } from '../../message/topics.js'
+import { ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
 import { LEASE_MS } from './queue-locks.js'
 
@@ -15,6 +18,12 @@ interface Batch {
   /** Never rejects. */
   readonly done: Promise<void>
   isSent: boolean
+}
+
+/** Where and under which name claims are made. */
+interface Place {
+  readonly address: string
+  readonly as: Pick<QueueLockSet, 'consumerGroup' | 'claim'>
 }
 
 /** A member that has left the group, and may have died with a lock on Apache's broker. */
@@ -46,6 +55,8 @@ export class QueueClaims {
   /** By broker name. The next request waits for it, because Apache's broker may reorder them. */
   readonly #lastBatches = new Map<string, Batch>()
   readonly #departed = new Map<string, Departed>()
+  /** The brokers that have denied claims on their present connection. */
+  readonly #deniedAt = new Set<string>()
   #members: readonly string[] = []
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -115,6 +126,7 @@ export class QueueClaims {
   /** The connection to a broker has closed, and its claims have ended. */
   disconnected(address: string): void {
     for (const [key, grantedAt] of this.#grantedAt) if (grantedAt === address) this.#grantedAt.delete(key)
+    this.#deniedAt.delete(address)
     this.renewLater()
   }
 
@@ -177,10 +189,10 @@ export class QueueClaims {
     const queues = [...batch.queues.values()]
     try {
       // The pulls and commits of these queues report the outage, and a further timeout would only delay them.
-      if (instance.isMasterAway(brokerName)) return this.#forgetRefusals(queues)
-      const address = instance.requireMaster(brokerName)
-      if (batch.action === 'claiming') await this.#claimAt(address, queues)
-      else await this.#unlock(address, instance.clientId, queues)
+      const place = instance.isMasterAway(brokerName) ? undefined : this.#placeAt(instance.requireMaster(brokerName))
+      if (place === undefined) return this.#forgetRefusals(queues)
+      if (batch.action === 'claiming') await this.#claimAt(place, queues)
+      else await this.#unlock(place, instance.clientId, queues)
     } catch (error) {
       this.#forgetRefusals(queues)
       const doing = `${batch.action} ${queues.length} queues of broker ${brokerName} for group ${this.#group}`
@@ -188,15 +200,27 @@ export class QueueClaims {
     }
   }
 
+  /**
+   * A broker that keeps no claims takes them as locks, and makes a dead letter of all that is sent to the retry topic of
+   * a group with a lock (`SendMessageProcessor.java#handleRetryAndDLQ`). So there they are made in the name of the retry
+   * topic, which Apache's permissions treat as the group's (`auth/authorization/model/Resource.java#ofGroup`).
+   *
+   * @returns undefined until the broker has responded to a heartbeat, and if it denies that name
+   */
+  #placeAt(address: string): Place | undefined {
+    const features = this.#instance.features.latest(address)
+    if (features?.keepsClaims === true) return { address, as: { consumerGroup: this.#group, claim: true } }
+    if (features === undefined || this.#deniedAt.has(address)) return undefined
+    return { address, as: { consumerGroup: retryTopicOf(this.#group) } }
+  }
+
   #forgetRefusals(queues: readonly MessageQueue[]): void {
     for (const { key } of queues) this.#refused.delete(key)
   }
 
-  async #claimAt(address: string, mqSet: readonly MessageQueue[]): Promise<void> {
-    const { brokerApi, clientId } = this.#instance
-    // Our earlier releases know no claims, and take this as a lock that ends soon after its connection.
-    const claims = { consumerGroup: this.#group, clientId, mqSet, claim: true, endsOnClose: true } as const
-    const granted = await brokerApi.lockBatchMQ(address, claims, this.#instance.waitOptions())
+  async #claimAt(place: Place, mqSet: readonly MessageQueue[]): Promise<void> {
+    const { address } = place
+    const granted = await this.#lock(place, mqSet)
     for (const { key } of mqSet) {
       this.#refused.delete(key)
       this.#grantedAt.delete(key)
@@ -206,18 +230,30 @@ export class QueueClaims {
       else this.#refused.add(key)
     }
     const refused = mqSet.filter(mq => this.isRefused(mq) && this.lasts(mq) !== true)
-    await Promise.all([...this.#departed].map(([id, { freed }]) => this.#freeFrom(id, freed, address, refused)))
+    await Promise.all([...this.#departed].map(([id, { freed }]) => this.#freeFrom(id, freed, place, refused)))
   }
 
   /** Apache's broker does not say who has a lock, and leaves it alone if the request names another member. */
-  async #freeFrom(id: string, freed: Set<string>, address: string, refused: readonly MessageQueue[]): Promise<void> {
+  async #freeFrom(id: string, freed: Set<string>, place: Place, refused: readonly MessageQueue[]): Promise<void> {
     const queues = refused.filter(({ key }) => !freed.has(key))
     for (const { key } of queues) freed.add(key)
-    if (queues.length > 0) await this.#unlock(address, id, queues)
+    if (queues.length > 0) await this.#unlock(place, id, queues)
   }
 
-  #unlock(address: string, clientId: string, mqSet: readonly MessageQueue[]): Promise<void> {
-    const queues = { consumerGroup: this.#group, clientId, mqSet }
+  async #lock({ address, as }: Place, mqSet: readonly MessageQueue[]): Promise<ReadonlySet<string>> {
+    const { brokerApi, clientId } = this.#instance
+    // Our earlier releases know no claims, and end such a lock soon after its connection.
+    const claims = { ...as, clientId, mqSet, endsOnClose: true } as const
+    try {
+      return await brokerApi.lockBatchMQ(address, claims, this.#instance.waitOptions())
+    } catch (error) {
+      if (error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION) this.#deniedAt.add(address)
+      throw error
+    }
+  }
+
+  #unlock({ address, as }: Place, clientId: string, mqSet: readonly MessageQueue[]): Promise<void> {
+    const queues = { consumerGroup: as.consumerGroup, clientId, mqSet }
     return this.#instance.brokerApi.unlockBatchMQ(address, queues, this.#instance.waitOptions())
   }
 }

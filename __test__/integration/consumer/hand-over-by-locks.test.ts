@@ -1,0 +1,52 @@
+/** A hand-over on a broker that keeps no claims and takes them as locks, as Apache's and our earlier ones do. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { Stage, handOverChecks } from '../../support/checks/hand-over.js'
+import { frameReader } from '../../support/frames.js'
+import { type LinkedServer, startBehindLink } from '../../support/servers/linked-server.js'
+
+const RESPONSE_FLAG = 1
+const DENIAL = { code: ResponseCode.NO_PERMISSION, remark: 'denied', flag: RESPONSE_FLAG, body: Buffer.alloc(0) }
+
+function without(frame: NativeFrame, name: string): Buffer {
+  const { [name]: _hidden, ...extFields } = frame.extFields
+  return encodeFrame({ ...frame, extFields })
+}
+
+async function startWithoutClaims(deniesLocks: boolean): Promise<LinkedServer> {
+  const server = await startBehindLink({})
+  server.onBrokerConnection(({ up, down }) => {
+    down.onBytes = frameReader(frame => down.pass(without(frame, 'keepsClaims')))
+    up.onBytes = frameReader(frame => {
+      const isDenied = deniesLocks && frame.code === RequestCode.LOCK_BATCH_MQ
+      if (isDenied) down.pass(encodeFrame({ ...frame, ...DENIAL }))
+      else up.pass(without(frame, 'claim'))
+    })
+  })
+  return server
+}
+
+describe('a hand-over by locks', { concurrency: true }, () => {
+  let server: LinkedServer
+  before(async () => (server = await startWithoutClaims(false)))
+  after(() => server[Symbol.asyncDispose]())
+
+  handOverChecks(() => server.nameServerAddress)
+})
+
+it('a member reports a denied claim once, and hands over without claims', async t => {
+  const server = await startWithoutClaims(true)
+  const stage = await Stage.open(t, server.nameServerAddress)
+  t.after(() => server[Symbol.asyncDispose]())
+  const reports: string[] = []
+  const onError = (_error: Error, doing: string): void => void reports.push(doing)
+  const former = await stage.join('b', { awaitTerminationMillisWhenShutdown: 2_500, onError })
+  await stage.send(['slow'])
+  await stage.called('b slow')
+  await stage.join('a', { onError: () => undefined })
+  await stage.called('a slow')
+  await former.shutdown()
+  assert.equal(reports.filter(doing => /^(claiming|releasing)/.test(doing)).length, 1, reports.join())
+})
