@@ -128,3 +128,23 @@ it('the start of a group without autoCommit survives a restart of the broker, in
   assert.deepEqual(await untilArrived({ receive: () => consumer.poll(100) }, ['new']), ['new'])
   assert.equal(Number(await consumer.committed(consumer.assignment()[0]!)), -1)
 })
+
+it("the broker's metrics and its consume stats count a queue without a commit from the start of the group", async () => {
+  const topic = 'Measured'
+  await using server = await startServer({ metricsPort: 0 })
+  await using admin = await startAdmin(server)
+  await using producer = await startProducer(server)
+  await age(await topicWith(producer, topic, 1, []), admin, producer)
+  await producer.send([1, 2, 3].map(() => ({ topic, body: 'old' })))
+  const namesrvAddr = server.nameServerAddress
+  await using consumer = new LitePullConsumer({ namesrvAddr, consumerGroup: topic, autoCommit: false })
+  consumer.subscribe(topic)
+  await consumer.start()
+  await producer.send({ topic, body: 'new' })
+  await untilArrived({ receive: () => consumer.poll(100) }, ['new'])
+  const page = await (await fetch(`http://${server.metricsAddress}/metrics`)).text()
+  assert.match(page, /^rocketmq_consumer_lag_messages\{.*topic="Measured",is_retry="false".*\} 1$/m)
+  const port = Number(server.brokerAddress.split(':')[1])
+  const { body } = await rawCommand(port, RequestCode.GET_CONSUME_STATS, { consumerGroup: topic, topic })
+  assert.match(String(body), /"brokerOffset":5,"consumerOffset":4,/)
+})

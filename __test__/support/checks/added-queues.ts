@@ -123,6 +123,55 @@ export function checkAddedQueues(masters: () => TwoMasters) {
     assert.deepEqual(await untilArrived(second, sent), sent)
   })
 
+  const earlier = {
+    first: { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' },
+    time: { consumeFromWhere: 'CONSUME_FROM_TIMESTAMP', consumeTimestamp: Date.now() - 3_600_000 }
+  } as const
+  for (const [name, from] of Object.entries({ ...earlier, last: {} })) {
+    it(`the start that a member stores for a queue of another gives way only to an earlier one: ${name}`, async () => {
+      const topic = `Shared_${name}`
+      const [one, other] = await grow(topic, 'a', 2)
+      const backlog = await fill([one!, other!], 'old')
+      await using live = new LitePullConsumer({ ...optionsOf(topic), instanceName: `live${topic}` })
+      live.assign([one!])
+      await live.start()
+      const sent = await fill([other!], 'new')
+      const wanted = name === 'last' ? sent : [...sent, ...backlog.slice(2)]
+      await using second = new LitePullConsumer({ ...optionsOf(topic), ...from })
+      second.assign([other!])
+      await second.start()
+      assert.deepEqual(await untilArrived({ receive: () => second.poll(100) }, wanted), wanted)
+    })
+  }
+
+  it('an offsetStore with offsets for some queues goes on at the start of the group in the others', async () => {
+    const topic = 'Rows'
+    const queues = await oldTopic(topic)
+    const rows = new Map<string, number>()
+    const kind = push({ offsetStore: { readOffset: ({ key }) => rows.get(key), persist: () => undefined } })
+    const started = () => start(kind(optionsOf(topic), new KillableRegistry()), topic, queues)
+    await (await started()).consumer.shutdown()
+    const sent = await fill(queues.slice(1), 'new')
+    // Without a row the group is still new, and that must not move the start past messages that nobody has finished.
+    await (await started()).consumer.shutdown()
+    rows.set(queues[0]!.key, Number(await admin.offsets.max(queues[0]!)))
+    await using subject = await started()
+    assert.deepEqual(await untilArrived(subject, sent), sent)
+  })
+
+  it('the lag of a queue without a commit counts from the start of the group', async () => {
+    const topic = 'ManualLag'
+    const queues = await oldTopic(topic)
+    const consumer = new LitePullConsumer({ ...optionsOf(topic), autoCommit: false })
+    consumer.assign(queues)
+    await consumer.start()
+    await consumer.shutdown()
+    const lag = async (): Promise<number> => Number((await admin.groups.lag(topic)).lag)
+    assert.equal(await lag(), 0)
+    const sent = await fill(queues, 'new')
+    assert.equal(await lag(), sent.length)
+  })
+
   it('without autoCommit, a group has no commit until the application commits, and keeps its start', async () => {
     const topic = 'Manual'
     const queues = await oldTopic(topic)

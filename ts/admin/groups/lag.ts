@@ -1,12 +1,14 @@
 import Long from 'long'
 import type { GroupLimitState } from '../../client/group-limits.js'
 import { mapPaced } from '../../client/paced.js'
+import { pinQueueOf } from '../../client/pin-queue.js'
 import { ClientErrorCode, RouteError } from '../../errors.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import type { LimitReport } from '../../remoting/bodies.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import { RequestCode } from '../../remoting/request-code.js'
+import { isLogical } from '../../route/logical-queues.js'
 import { ResponseBody } from '../requests/response-body.js'
 import { readMembers } from './group-members.js'
 import { oldestWaitingOffset } from './lag-figures.js'
@@ -20,7 +22,7 @@ export interface QueueLag {
   readonly queue: MessageQueue
   /** The end of the queue: the offset of the next message to be stored. */
   readonly brokerOffset: Long
-  /** The committed offset. All messages before it are consumed. */
+  /** The committed offset, or the group's stored start until its first commit. No message before it is waiting. */
   readonly consumerOffset: Long
   /** The offset of the next message to be delivered. */
   readonly pullOffset: Long
@@ -200,7 +202,7 @@ export function parseLag(responses: readonly ResponseBody[]): GroupLag {
   )
 }
 
-/** Adds what the consume stats of a broker lack: how old the backlog is, and how much of it has expired. */
+/** Adds what the consume stats of a broker lack: where the backlog begins, how old it is, and how much has expired. */
 export async function inspectBacklog(
   requests: AdminRequests,
   address: string,
@@ -222,14 +224,40 @@ export async function inspectBacklog(
   )
   const queues = await Promise.all(
     stats.queues.map(async reported => {
-      const queue = (await unlessRefused(withoutExpired(requests, address, group, reported, options))) ?? reported
+      const pinned = stats.pop ? undefined : await unlessRefused(fromPin(requests, address, group, reported, options))
+      const started = pinned ?? reported
+      const queue = (await unlessRefused(withoutExpired(requests, address, group, started, options))) ?? started
       if (queue.lag.isZero()) return queue
-      // Apache's time spans leave out queues that are being drained.
-      const oldestAgeMs = ages.get(queue.queue.key) ?? (await unlessRefused(readAge(requests, queue, stats, options)))
+      // Apache's time spans know no pins, and leave out queues that are being drained.
+      const spanAgeMs = pinned === undefined ? ages.get(queue.queue.key) : undefined
+      const oldestAgeMs = spanAgeMs ?? (await unlessRefused(readAge(requests, queue, stats, options)))
       return oldestAgeMs === undefined ? queue : { ...queue, oldestAgeMs }
     })
   )
   return sumOf([{ ...stats, queues }])
+}
+
+/**
+ * The lag from the group's pin, in a queue where it has not committed yet; undefined without one. Apache's broker and
+ * our earlier ones count such a queue from 0.
+ */
+async function fromPin(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  reported: QueueLag,
+  options: AdminCallOptions
+): Promise<QueueLag | undefined> {
+  const { queue, lag, consumerOffset, brokerOffset, pullOffset } = reported
+  const canHavePin = !queue.topic.startsWith(RETRY_PREFIX) && !isLogical(queue.brokerName)
+  if (!canHavePin || lag.isZero() || consumerOffset.gt(0)) return undefined
+  const stored = (mq: MessageQueue): Promise<Long | undefined> =>
+    requests.instance.brokerApi.queryConsumerOffset(address, group, mq, requests.limits(options), false)
+  const start = (await stored(pinQueueOf(queue)))?.sub(1)
+  if (start === undefined || start.lte(0) || (await stored(queue)) !== undefined) return undefined
+  const inflight = distance(start, pullOffset)
+  const offsets = { consumerOffset: start, pullOffset: start.add(inflight) }
+  return { ...reported, ...offsets, lag: distance(start, brokerOffset), inflight }
 }
 
 async function withoutExpired(

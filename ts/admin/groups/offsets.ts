@@ -1,5 +1,4 @@
 import type Long from 'long'
-import { pinQueueOf } from '../../client/pin-queue.js'
 import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
 import { checkTopic } from '../../client/validators.js'
 import { InvalidArgumentError, NotSupportedError, RouteError, hasCause } from '../../errors.js'
@@ -230,27 +229,10 @@ export class OffsetAdmin {
     for (const broker of brokers.filter((_broker, at) => consumed[at])) {
       for (const { queue, consumerOffset } of queues.filter(each => each.queue.brokerName === broker.brokerName)) {
         const min = oldest.get(queue.key) ?? consumerOffset
-        await this.#requests.onMaster(broker, options, async ({ address }) => {
-          const pinned = consumerOffset.gt(min) ? undefined : await this.#pinnedStart(address, from, queue, options)
-          const offset = pinned ?? consumerOffset
-          await this.#move(address, to, queue, min.gt(offset) ? min : offset, options)
-        })
+        const offset = min.gt(consumerOffset) ? min : consumerOffset
+        await this.#requests.onMaster(broker, options, ({ address }) => this.#move(address, to, queue, offset, options))
       }
     }
-  }
-
-  /** Where a group that commits by itself has started in a queue, if it has not committed there yet. */
-  async #pinnedStart(
-    address: string,
-    group: string,
-    queue: MessageQueue,
-    options: AdminCallOptions
-  ): Promise<Long | undefined> {
-    const { brokerApi } = this.#requests.instance
-    const limits = this.#requests.limits(options)
-    if (await brokerApi.hasOffset(address, group, queue, limits)) return undefined
-    const pin = await brokerApi.queryConsumerOffset(address, group, pinQueueOf(queue), limits, false)
-    return pin?.gt(0) === true ? pin.sub(1) : undefined
   }
 
   /**

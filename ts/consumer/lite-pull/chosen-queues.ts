@@ -70,6 +70,7 @@ export class ChosenQueues {
       ...this.#membership.subscriptions.values(),
       ...unfiltered.map(topic => this.#filterOf(topic))
     ]
+    member.startOffset.assigned(this.#assigned)
     return member.join(subscriptions, this.#assigned)
   }
 
@@ -86,6 +87,7 @@ export class ChosenQueues {
     if (!this.areAssigned || member === undefined) return
     const { subscriptions, assignment, retryTopic } = member
     assignment.isExclusive = false
+    member.startOffset.assigned(this.#assigned)
     const byTopic = new Map<string, MessageQueue[]>(this.#assigned.map(({ topic }) => [topic, []]))
     for (const mq of this.#assigned) byTopic.get(mq.topic)!.push(mq)
     for (const topic of new Set([...subscriptions.current.keys(), ...byTopic.keys()])) {

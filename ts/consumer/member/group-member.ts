@@ -541,9 +541,12 @@ async function offsetStoreOf(
   report: ErrorReporter
 ): Promise<OffsetStore> {
   const { consumerGroup, localOffsetStoreDir, offsetStore, namespace } = config
-  if (offsetStore !== undefined) return new CustomOffsetStore(offsetStore, namespace, report)
   const zeroIfNotFound = config.consumeFromWhere !== ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
-  if (isClustering(config)) return new RemoteBrokerOffsetStore(instance, consumerGroup, report, zeroIfNotFound)
+  const onBrokers = isClustering(config)
+    ? new RemoteBrokerOffsetStore(instance, consumerGroup, report, zeroIfNotFound)
+    : undefined
+  if (offsetStore !== undefined) return new CustomOffsetStore(offsetStore, namespace, report, onBrokers)
+  if (onBrokers !== undefined) return onBrokers
   return LocalFileOffsetStore.load(offsetDirectory(localOffsetStoreDir, instance.clientId, consumerGroup), report)
 }
 

@@ -12,8 +12,8 @@ export class CustomOffsetStore extends OffsetStore {
   readonly #namespace: string | undefined
   #writes: Promise<unknown> = Promise.resolve()
 
-  constructor(storage: OffsetStorage, namespace: string | undefined, report: ErrorReporter) {
-    super(report)
+  constructor(storage: OffsetStorage, namespace: string | undefined, report: ErrorReporter, pinStore?: OffsetStore) {
+    super(report, pinStore)
     this.#storage = storage
     this.#namespace = namespace
   }

@@ -11,22 +11,28 @@ export interface PinOptions {
 }
 
 /**
- * Stores where a new group starts in each queue. Usually such a pin is the queue's first offset. An application that
- * commits by itself must not find an offset that it has not committed, so its pins are kept apart, as the offsets of
- * queues that do not exist.
+ * Stores where a new group starts in each queue. Such a pin is the queue's first offset only where the member would
+ * commit that offset by itself. Any other must not pass for a commit, so it is kept apart, as the offset of a queue that
+ * does not exist.
  */
 export class Pins {
+  /** The keys of the queues that the application has chosen; undefined if the group shares out all queues. */
+  assigned: ReadonlySet<string> | undefined
   readonly #routes: ClientInstance['routes']
   readonly #offsets: OffsetStore
-  readonly #writesApart: boolean
+  /**
+   * Whether the pins stand in for the offsets until the application commits. They never do for its own store, which
+   * alone says whether the group is new.
+   */
+  readonly #replaceOffsets: boolean
   /** A time gives the same start again, and a program that has never committed may be run with another time. */
   readonly #keepsEarlierPins: boolean
 
   constructor(routes: ClientInstance['routes'], offsets: OffsetStore, options: PinOptions) {
     this.#routes = routes
     this.#offsets = offsets
-    this.#writesApart = options.explicitCommit
-    this.#keepsEarlierPins = options.explicitCommit && !options.startsAtTimestamp
+    this.#replaceOffsets = options.explicitCommit && offsets.pinStore === offsets
+    this.#keepsEarlierPins = this.#replaceOffsets && !options.startsAtTimestamp
   }
 
   /** Whether the group has an offset in the queue, or a pin that a new group keeps. */
@@ -44,19 +50,30 @@ export class Pins {
   async readApart(mq: MessageQueue, isNewGroup: boolean): Promise<number> {
     const place = this.#placeOf(mq)
     if (place === undefined || (isNewGroup && !this.#keepsEarlierPins)) return -1
-    return Math.max(-1, (await this.#offsets.read(place)) - 1)
+    return Math.max(-1, (await this.#offsets.pinStore.read(place)) - 1)
   }
 
   async write(mq: MessageQueue, offset: number): Promise<void> {
-    const place = this.#writesApart ? this.#placeOf(mq) : undefined
-    // Earlier releases of ours ignore it in a recreated topic.
-    if (place !== undefined && (await this.#offsets.begin?.(place, offset + 1))) return
+    if (this.#isKeptApart(mq) && (await this.#writeApart(mq, offset))) return
     await this.#offsets.begin?.(mq, offset)
+  }
+
+  #isKeptApart({ key }: MessageQueue): boolean {
+    return this.#replaceOffsets || this.#offsets.begin === undefined || this.assigned?.has(key) === false
+  }
+
+  /** @returns false if the pin has no place, or a broker has ignored it, as our earlier ones do in a recreated topic */
+  async #writeApart(mq: MessageQueue, offset: number): Promise<boolean> {
+    const place = this.#placeOf(mq)
+    if (place === undefined) return false
+    // Another member may have started at an earlier pin, and not have stored an offset yet.
+    const earlier = this.#replaceOffsets ? -1 : await this.readApart(mq, false)
+    return (earlier >= 0 && earlier <= offset) || this.#offsets.pinStore.begin!(place, offset + 1)
   }
 
   /** A static topic, whose queues name no real broker, has offsets only for the queues of its mapping. */
   #placeOf(mq: MessageQueue): MessageQueue | undefined {
-    const hasPlace = this.#offsets.begin !== undefined && this.#routes.brokerNameOf(mq) === mq.brokerName
+    const hasPlace = this.#offsets.pinStore.begin !== undefined && this.#routes.brokerNameOf(mq) === mq.brokerName
     return hasPlace ? pinQueueOf(mq) : undefined
   }
 }

@@ -35,6 +35,7 @@ export class StartOffset {
   readonly #offsets: OffsetStore
   readonly #pins: Pins
   readonly #retryTopic: string
+  readonly #startsAtTimestamp: boolean
   readonly #createdMs = Date.now()
   readonly #subscriptions = new Map<string, Subscription>()
   /** By queue key, what {@link pin} has found and no reader has used yet. Not every store keeps it. */
@@ -53,14 +54,19 @@ export class StartOffset {
     this.#instance = instance
     this.#config = config
     this.#offsets = offsets
-    const startsAtTimestamp = config.consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
-    this.#pins = new Pins(instance.routes, offsets, { explicitCommit, startsAtTimestamp })
+    this.#startsAtTimestamp = config.consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
+    this.#pins = new Pins(instance.routes, offsets, { explicitCommit, startsAtTimestamp: this.#startsAtTimestamp })
     this.#retryTopic = retryTopic
   }
 
   /** Notes that a topic is wanted from now on. */
   subscribed(topic: string): void {
     this.#subscriptions.set(topic, { sinceMs: timers.now() })
+  }
+
+  /** Notes that the application has chosen these queues, so that the others are left to other programs. */
+  assigned(queues: readonly MessageQueue[]): void {
+    this.#pins.assigned = new Set(queues.map(({ key }) => key))
   }
 
   /**
@@ -110,6 +116,7 @@ export class StartOffset {
       await mapPaced(queues, async mq => {
         if (!(await this.#pins.has(mq))) starts.set(mq, await this.#startOfNewGroup(mq))
       })
+      if (this.#pins.assigned !== undefined) await this.#followOtherPins(starts)
     } finally {
       await mapPaced([...starts], ([mq, offset]) => {
         // A reader may have started meanwhile.
@@ -118,6 +125,18 @@ export class StartOffset {
         return this.#pins.write(mq, ofReader < 0 ? offset : ofReader)
       })
     }
+  }
+
+  /**
+   * A member with other queues may have begun the group while this one read the ends. Its pins for the queues of this
+   * one are no offsets, and what was sent after its `start()` must not be skipped.
+   */
+  async #followOtherPins(starts: Map<MessageQueue, number>): Promise<void> {
+    if (starts.size === 0 || !(await this.#offsets.hasAny(this.#queuesAround([...starts.keys()][0]!)))) return
+    await mapPaced([...starts], async ([mq, own]) => {
+      const pin = await this.#pins.readApart(mq, false)
+      if (pin >= 0) starts.set(mq, Math.min(pin, own))
+    })
   }
 
   /** Forgets the pinned offsets of all other queues. Their topics may be recreated before this member gets them. */
@@ -143,7 +162,7 @@ export class StartOffset {
     this.#pinned.delete(mq.key)
     if (stored >= 0) return stored
     if (this.#startsAtBeginning(mq)) return 0
-    const apart = await this.#pins.readApart(mq, isNew)
+    const apart = await this.#startAtPin(mq, isNew)
     if (apart >= 0) return apart
     if (isNew) return pinned ?? this.#startOfNewGroup(mq)
     if (!mayBePinned) return this.#beginning(mq)
@@ -156,8 +175,18 @@ export class StartOffset {
     const stored = await this.#offsets.read(mq)
     if (stored >= 0) return stored
     const isNew = await this.isNew(mq)
-    const apart = await this.#pins.readApart(mq, isNew)
+    const apart = await this.#startAtPin(mq, isNew)
     return apart >= 0 || isNew ? apart : this.#beginning(mq)
+  }
+
+  /**
+   * −1 without a pin that applies. A pin is no commit: it keeps the group from starting later, and gives way to a member
+   * that asks for an earlier start.
+   */
+  async #startAtPin(mq: MessageQueue, isNew: boolean): Promise<number> {
+    if (this.#startsAtBeginning(mq)) return -1
+    const pin = await this.#pins.readApart(mq, isNew)
+    return pin > 0 && this.#startsAtTimestamp ? Math.min(pin, await this.#offsetAtTimestamp(mq)) : pin
   }
 
   /** Resolves once those of a topic's queues that have no offset may be read from their beginning. */
@@ -200,10 +229,13 @@ export class StartOffset {
     return (await minOffset(this.#instance, mq, undefined)).toNumber()
   }
 
+  async #offsetAtTimestamp(mq: MessageQueue): Promise<number> {
+    const { consumeTimestamp = this.#createdMs - DEFAULT_CONSUME_BACK_MS } = this.#config
+    return (await searchOffset(this.#instance, mq, Math.ceil(consumeTimestamp), undefined)).toNumber()
+  }
+
   async #startOfNewGroup(mq: MessageQueue): Promise<number> {
-    const { consumeFromWhere, consumeTimestamp = this.#createdMs - DEFAULT_CONSUME_BACK_MS } = this.#config
-    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP)
-      return (await searchOffset(this.#instance, mq, Math.ceil(consumeTimestamp), undefined)).toNumber()
+    if (this.#startsAtTimestamp) return this.#offsetAtTimestamp(mq)
     const end = await this.#endWhenSubscribed(mq)
     if (end === 0) return end
     // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the

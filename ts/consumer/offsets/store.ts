@@ -40,11 +40,14 @@ export abstract class OffsetStore {
   readonly generations = new Map<string, number>()
   /** How long another member may take to {@link begin} all queues of a topic, once it has begun the first. */
   readonly pinningMs: number = 0
+  /** Where the pins that are no offsets are kept; see `Pins`. */
+  readonly pinStore: OffsetStore
   protected readonly table = new Map<string, OffsetEntry>()
   protected readonly report: ErrorReporter
 
-  constructor(report: ErrorReporter) {
+  constructor(report: ErrorReporter, pinStore?: OffsetStore) {
     this.report = report
+    this.pinStore = pinStore ?? this
   }
 
   /** Reads the stored offset of any queue; −1 if there is none. `takes` also begins a generation, where the store has them. */

@@ -128,7 +128,7 @@ impl Groups {
     fn unfinished(&self, group: &str, topic: &Topic) -> i64 {
         let (store, name) = (&self.writer.store, topic.name());
         let of_queue = |queue_id, (min, max): (i64, i64)| {
-            let offset = self.writer.meta.offsets.query(group, name, queue_id).unwrap_or(min);
+            let offset = self.writer.meta.offsets.backlog_start(group, name, queue_id).unwrap_or(min);
             (max - offset.max(min)).max(0) + self.checkpoints.in_flight(group, name, queue_id)
         };
         store.queues_of(name).iter().map(|queue| of_queue(queue.queue_id(), store.offsets(queue))).sum()

@@ -22,10 +22,12 @@ use crate::persist::config_file::ConfigFile;
 /// Queue id to offset.
 pub type Offsets = BTreeMap<i32, i64>;
 
-/// Whether the offset under this id belongs to no queue, but tells where a group starts before its application has
-/// committed (`ts/client/pin-queue.ts`).
+const FIRST_PIN_QUEUE_ID: i32 = 1_000_000_000;
+
+/// Whether the offset under this id belongs to no queue, but tells where a group starts in one before its first commit
+/// there (`ts/client/pin-queue.ts`).
 pub(crate) fn is_pin(queue_id: i32) -> bool {
-    queue_id >= 1_000_000_000
+    queue_id >= FIRST_PIN_QUEUE_ID
 }
 
 /// Offsets by group and topic; nested so that a commit need not build a key.
@@ -327,6 +329,15 @@ impl ConsumerOffsetManager {
     pub fn query(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         let table = self.table.lock();
         table.groups.get(group)?.get(topic)?.get(&queue_id).copied().filter(|offset| *offset >= 0)
+    }
+
+    /// Where the group's backlog in a queue begins: at its committed offset, or else at its [pin](is_pin).
+    pub(crate) fn backlog_start(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+        self.query(group, topic, queue_id).or_else(|| {
+            // A pin is stored as the start plus one.
+            let pin = self.query(group, topic, FIRST_PIN_QUEUE_ID.checked_add(queue_id)?)?;
+            (pin > 0).then(|| pin - 1)
+        })
     }
 
     /// Each group with each topic that it committed on.

@@ -118,7 +118,7 @@ fn consume_stats(
         stats.offset_table.insert(core.meta.queue_key(topic.name(), 0), wrapper);
     }
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums).filter(|_| lite.is_none()) {
-        let committed = core.meta.offsets.query(group, topic.name(), queue_id).unwrap_or(0);
+        let committed = core.meta.offsets.backlog_start(group, topic.name(), queue_id).unwrap_or(0);
         // A pop moves the offset at once. Tools show these differences as lag and in-flight count, so they must include
         // the popped messages.
         let consumer_offset = (committed - popped_in_flight(core, group, topic.name(), queue_id)).max(0);

@@ -58,7 +58,7 @@ pub fn of(core: &Core, group: &str, topic: &str, queue_id: i32, offset: i64) -> 
         };
         return Ok(DeliveryState { visible_at: Some(now_ms.saturating_add(left_ms)), failure, ..plain(stage) });
     }
-    let committed = meta.offsets.query(group, topic, queue_id);
+    let committed = meta.offsets.backlog_start(group, topic, queue_id);
     if committed > Some(offset) {
         return Ok(plain(Stage::Passed));
     }

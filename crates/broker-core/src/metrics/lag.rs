@@ -96,7 +96,6 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
 
 fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) -> Option<Lag> {
     let known = core.meta.topics.select(&topic)?;
-    let committed = core.meta.offsets.on_topic(&group, &topic);
     let now_ms = core.clock.now_ms();
     let mut all = Lag { group, topic, lag: 0, lag_ms: 0, inflight: 0, ready: 0, queueing_ms: 0, expired: 0 };
     if let Some(Progress { lag, in_flight, postponed, oldest_ms, oldest_due_ms, .. }) = lite {
@@ -110,7 +109,7 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
             continue;
         }
         let (min, max) = core.store.offsets(&queue);
-        let offset = committed.get(&queue_id).copied().filter(|offset| *offset >= 0).unwrap_or(min);
+        let offset = core.meta.offsets.backlog_start(&all.group, &all.topic, queue_id).unwrap_or(min);
         all.expired += (min - offset).max(0);
         let consumed = offset.clamp(min, max);
         // What the group's filter rejects is no work, although the group has not committed past it yet.
