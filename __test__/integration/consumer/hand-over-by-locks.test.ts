@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
+import { ACCESS_DENIED, allow } from '../../support/background-errors.js'
 import { Stage, handOverChecks } from '../../support/checks/hand-over.js'
 import { frameReader } from '../../support/frames.js'
 import { type LinkedServer, startBehindLink } from '../../support/servers/linked-server.js'
@@ -45,7 +46,7 @@ it('a member reports a denied claim once, and hands over without claims', async 
   const former = await stage.join('b', { awaitTerminationMillisWhenShutdown: 2_500, onError })
   await stage.send(['slow'])
   await stage.called('b slow')
-  await stage.join('a', { onError: () => undefined })
+  await stage.join('a', { onError: allow(ACCESS_DENIED) })
   await stage.called('a slow')
   await former.shutdown()
   assert.equal(reports.filter(doing => /^(claiming|releasing)/.test(doing)).length, 1, reports.join())
