@@ -188,7 +188,10 @@ fn write_storage(core: &Core, page: &mut Page) {
 fn write_timers(core: &Core, page: &mut Page) {
     let Some(timers) = &core.timers else { return };
     let now_ms = core.clock.now_ms();
-    let (overdue, waits_by_bound) = timers.lock().waits(now_ms, &TIMER_BOUNDS);
+    // A slave's wheel has its master's messages, under the same labels. A sum over all nodes must count each once.
+    let is_counted = core.meta.is_master();
+    let (overdue, waits_by_bound) =
+        if is_counted { timers.lock().waits(now_ms, &TIMER_BOUNDS) } else { Default::default() };
     let end = core.store.max_offset(names::TIMER_TOPIC, 0).unwrap_or_default();
     let (next, behind_ms, counts, moved) = {
         let progress = core.stats.timers.progress.lock();
@@ -208,7 +211,7 @@ fn write_timers(core: &Core, page: &mut Page) {
     gauge("rocketmq_timer_dequeue_lag", "Overdue timer messages", overdue as f64);
     gauge("rocketmq_timer_dequeue_latency_milliseconds", "Delivery lag of timer messages", behind_ms as f64);
     let mut metric = page.metric("rocketmq_timing_messages", Kind::Gauge, "Pending timer messages");
-    for (topic, count) in counts {
+    for (topic, count) in counts.into_iter().filter(|_| is_counted) {
         metric.add(&[PLACE[0], PLACE[1], ("topic", &topic)], count.count.max(0) as f64);
     }
     let help = "Pending timer messages, by upper bound of the remaining delay in seconds";
@@ -222,7 +225,7 @@ fn write_timers(core: &Core, page: &mut Page) {
     ];
     for (name, help, which) in totals {
         let mut metric = page.metric(name, Kind::Counter, help);
-        for (topic, moved) in &moved {
+        for (topic, moved) in moved.iter().filter(|_| is_counted) {
             metric.add(&[PLACE[0], PLACE[1], ("topic", topic)], moved.get(which).map_or(0.0, |count| *count as f64));
         }
     }

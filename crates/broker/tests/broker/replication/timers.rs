@@ -63,10 +63,10 @@ fn send_timer(master: &Replica, body: &str, seconds: u64) {
     assert_eq!(master.peer().send("T", 0, body.as_bytes(), &format!("TIMER_DELAY_SEC\u{1}{seconds}")).code, SUCCESS);
 }
 
-/// Messages that have entered its wheel since it started.
-fn entered(replica: &Replica) -> u64 {
+/// The sum of all series of a metric.
+fn sum_of(replica: &Replica, metric: &str) -> u64 {
     let page = replica.server.get("/metrics");
-    let counts = page.lines().filter(|line| line.starts_with("rocketmq_timer_enqueue_total"));
+    let counts = page.lines().filter(|line| line.starts_with(metric));
     counts.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
@@ -83,8 +83,23 @@ fn neither_a_restart_of_a_slave_nor_its_promotion_reads_the_timer_messages_again
     pair.controller.elect(2, &b);
     send_timer(&b, "new", 1);
     pair.until("the new one is delivered", || b.bodies() == ["delivered", "new"]);
-    assert_eq!(entered(&b), 1);
+    assert_eq!(sum_of(&b, "rocketmq_timer_enqueue_total"), 1);
     assert_eq!(pair.drain(&b).iter().filter(|body| *body == "waits").count(), 50);
+}
+
+#[test]
+fn only_the_master_counts_timers_in_its_metrics() {
+    let (pair, a, b) = Pair::start("");
+    (0..3).for_each(|_| send_timer(&a, "waits", 3_600));
+    pair.pass(2, &a, &b);
+    pair.until_waiting(&b, 3);
+    for metric in ["rocketmq_timing_messages", "rocketmq_timer_message_snapshot", "rocketmq_timer_enqueue_total"] {
+        assert!(sum_of(&a, metric) >= 3, "{metric}");
+        assert_eq!(sum_of(&b, metric), 0, "{metric}");
+    }
+    pair.controller.elect(2, &b);
+    let waiting = |replica| sum_of(replica, "rocketmq_timing_messages");
+    pair.until("the count has moved with the role", || (waiting(&a), waiting(&b)) == (0, 3));
 }
 
 #[test]
