@@ -80,13 +80,13 @@ describe('the limits of a lite group', () => {
     await using t = await limited({ maxInFlight: 1 })
     await t.send('waits', 'job')
     const calls: string[] = []
-    await using _ = await startConsumer(t.options, (_message, context) => {
-      if (calls.push(context.liteTopic) === 1) context.suspend(900)
+    await using _ = await startConsumer(t.options, async (_message, context) => {
+      if (calls.push(context.liteTopic) > 1) return
+      await t.send('other', 'job')
+      context.suspend(900)
     })
-    await until('it is suspended', () => calls.length === 1)
-    await t.send('other', 'job')
     await until('the next call', () => calls.length >= 2)
-    assert.deepEqual(calls, ['waits', 'other'])
+    assert.deepEqual(calls.slice(0, 2), ['waits', 'other'])
   })
 
   it('count a retry toward the rate, however short its back-off', async () => {

@@ -78,6 +78,18 @@ describe('a virtual clock', () => {
     })
   }
 
+  it('that stands still does not hold up a retry whose back-off has passed in real time', async () => {
+    await using t = await setUpGroup()
+    await t.job('a')
+    const calls: number[] = []
+    const options = { ...t.options, retry: { backoff: 1_200 }, onError: allow(LISTENER_FAILURE) }
+    await using _ = await startConsumer(options, () => {
+      if (calls.push(performance.now()) === 1) throw new Error('no good')
+    })
+    await until('it is retried', () => calls.length === 2)
+    assert.ok(calls[1]! - calls[0]! >= 1_200)
+  })
+
   it('ends the lease of a member once it has crashed', async () => {
     await using t = await setUpGroup()
     const id = await t.job('a')

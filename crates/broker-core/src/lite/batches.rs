@@ -73,12 +73,14 @@ pub(crate) struct Batch {
     pub(crate) renewal: Option<Renewal>,
     /// The member has handed back the messages from this offset on.
     returned_from: i64,
+    /// The uptime of the connection clock at which its wait ends at the latest.
+    deadline: Option<Duration>,
     phase: Phase,
 }
 
 impl Batch {
     pub(crate) fn new(info: OrderInfo, start: i64) -> Self {
-        Self { info, start, failure: None, renewal: None, returned_from: i64::MAX, phase: Phase::Over }
+        Self { info, start, failure: None, renewal: None, returned_from: i64::MAX, deadline: None, phase: Phase::Over }
     }
 
     /// Whether the member may still change a message. A renewal that a hand-back has overtaken must not undo it.
@@ -94,6 +96,18 @@ impl Batch {
             self.info.change_invisible_time(offset, if offset == first { wait_ms } else { 0 }, true, now_ms);
         }
         self.returned_from = self.returned_from.min(first);
+    }
+
+    /// Ends its wait at this uptime of the connection clock, even if the message clock stands still.
+    pub(crate) fn end_wait_by(&mut self, deadline: Duration) {
+        self.deadline = self.deadline.max(Some(deadline));
+    }
+
+    fn end_wait(&mut self, now_ms: i64) {
+        self.deadline = None;
+        for offset in self.info.pending().filter(|offset| *offset >= self.returned_from).collect::<Vec<_>>() {
+            self.info.change_invisible_time(offset, 0, true, now_ms);
+        }
     }
 
     /// The offsets of the messages that a member has.
@@ -133,6 +147,8 @@ pub(crate) struct Batches {
     due: BTreeSet<(i64, SmolStr)>,
     /// The names that wait after a hand-back, by the start of their batch.
     waiting: BTreeMap<i64, SmolStr>,
+    /// The names whose batches have a deadline, by that.
+    deadlines: BTreeSet<(Duration, SmolStr)>,
     in_flight: usize,
     /// The latest time by which a phase was found.
     latest_ms: i64,
@@ -185,6 +201,7 @@ impl Batches {
         let (name, mut batch) = self.by_name.remove_entry(name)?;
         self.names_by_start.remove(&batch.start);
         self.note_phase(&name, batch.start, batch.phase, Phase::Over);
+        self.note_deadline(&name, batch.deadline.take(), None);
         batch.phase = Phase::Over;
         Some(batch)
     }
@@ -207,10 +224,13 @@ impl Batches {
     /// `None` if the name has no batch.
     pub(crate) fn change<T>(&mut self, name: &SmolStr, now_ms: i64, edit: impl FnOnce(&mut Batch) -> T) -> Option<T> {
         let batch = self.by_name.get_mut(name)?;
+        let former_deadline = batch.deadline;
         let result = edit(batch);
+        let deadline = batch.deadline;
         let (start, before, after) = (batch.start, batch.phase, batch.phase_at(now_ms));
         batch.phase = after;
         self.note_phase(name, start, before, after);
+        self.note_deadline(name, former_deadline, deadline);
         self.latest_ms = self.latest_ms.max(now_ms);
         Some(result)
     }
@@ -227,6 +247,31 @@ impl Batches {
         }
         names.retain(|name| !self.is_closed(name));
         names
+    }
+
+    /// The first uptime at which [`end_waits`](Self::end_waits) has work.
+    pub(super) fn next_deadline(&self) -> Option<Duration> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Ends the waits whose deadline the connection clock has reached, and returns their names.
+    pub(super) fn end_waits(&mut self, connection_uptime: Duration, now_ms: i64) -> Vec<SmolStr> {
+        let reached = self.deadlines.iter().take_while(|(deadline, _)| *deadline <= connection_uptime);
+        let names: Vec<_> = reached.map(|(_, name)| name.clone()).collect();
+        for name in &names {
+            self.change(name, now_ms, |batch| batch.end_wait(now_ms));
+        }
+        names
+    }
+
+    fn note_deadline(&mut self, name: &SmolStr, before: Option<Duration>, after: Option<Duration>) {
+        if before == after {
+            return;
+        }
+        if let Some(deadline) = before {
+            self.deadlines.remove(&(deadline, name.clone()));
+        }
+        self.deadlines.extend(after.map(|deadline| (deadline, name.clone())));
     }
 
     fn note_phase(&mut self, name: &SmolStr, start: i64, before: Phase, after: Phase) {
@@ -266,6 +311,20 @@ mod tests {
         assert_eq!((batches.open_due(1_100), batches.in_flight()), (vec![], 0));
         assert_eq!(batches.open_due(1_500), [name]);
         assert!(batches.due.is_empty());
+    }
+
+    #[test]
+    fn a_wait_ends_at_its_deadline_although_the_message_clock_stands_still() {
+        let (mut batches, name) = leased();
+        let deadline = Duration::from_secs(7);
+        batches.change(&name, 1_000, |batch| batch.take_back(0, 500, 1_000));
+        batches.change(&name, 1_000, |batch| batch.end_wait_by(deadline));
+        assert!(batches.end_waits(deadline / 2, 1_000).is_empty() && batches.is_waiting(&name));
+        assert_eq!(batches.end_waits(deadline, 1_000).len(), 1);
+        assert_eq!((batches.is_closed(&name), batches.next_deadline()), (false, None));
+        batches.change(&name, 1_000, |batch| batch.end_wait_by(deadline));
+        batches.remove(&name);
+        assert_eq!(batches.next_deadline(), None);
     }
 
     #[test]

@@ -244,6 +244,11 @@ impl Group {
         opened.iter().for_each(|name| self.offer(name, called));
     }
 
+    /// Offers the names whose wait has passed on the connection clock.
+    pub(crate) fn end_waits(&mut self, connection_uptime: Duration, now_ms: i64, called: &mut Vec<u64>) {
+        self.batches.end_waits(connection_uptime, now_ms).iter().for_each(|name| self.offer(name, called));
+    }
+
     /// Forgets what only a master has.
     pub(super) fn resign(&mut self) {
         (self.wildcard, self.unlogged, self.batches, self.gate) = Default::default();

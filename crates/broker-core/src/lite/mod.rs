@@ -39,6 +39,8 @@ pub(crate) const FILE: &str = "config/liteTopics.jsonl";
 pub(crate) const INDEX: &str = "lite/";
 /// Lite topics that a pass over all of them looks at under the lock at a time.
 const PASS_STEP: usize = 4_096;
+/// The shortest time between two looks at the deadlines of waits.
+const DEADLINE_CHECK: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -168,6 +170,20 @@ impl Lite {
         let State { parents, called, .. } = &mut *state;
         parents.values_mut().filter_map(|parent| parent.groups.get_mut(group)).for_each(|it| it.call_all(called));
         self.publish(&mut state);
+    }
+
+    /// Wakes the master's service if a wait has passed on the connection clock, because that service sleeps by the
+    /// message clock. Returns the time until the next call.
+    pub(crate) fn watch_deadlines(&self, connection_uptime: Duration) -> Duration {
+        let next = self.view(|state| {
+            let groups = state.parents.values().flat_map(|parent| parent.groups.values());
+            groups.filter_map(|group| group.batches.next_deadline()).min()
+        });
+        let Some(next) = next else { return Duration::MAX };
+        if next <= connection_uptime {
+            self.server.lock().iter().for_each(Unparker::unpark);
+        }
+        next.saturating_sub(connection_uptime).max(DEADLINE_CHECK)
     }
 
     /// Forgets a group's offsets and subscriptions, which is logged later.

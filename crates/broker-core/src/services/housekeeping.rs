@@ -28,7 +28,8 @@ pub(crate) fn expire(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duratio
     }
 }
 
-/// Enforces the deadlines of heartbeats, acknowledgements and the other services. Runs on the connection clock.
+/// Enforces the deadlines of heartbeats, acknowledgements, lite waits and the other services. Runs on the connection
+/// clock.
 pub(crate) fn time_out(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(bool) -> Attempt<Duration> {
     let mut next_scan = writer.connection_clock.uptime() + CHANNEL_SCAN;
     move |_| {
@@ -43,7 +44,7 @@ pub(crate) fn time_out(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut
             writer.sequences.forget_idle();
         }
         writer.stats.health.report_hanging();
-        Ok(writer.acks.expire(now).min(SECOND))
+        Ok(writer.acks.expire(now).min(writer.lite.watch_deadlines(now)).min(SECOND))
     }
 }
 

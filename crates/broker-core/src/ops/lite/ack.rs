@@ -1,5 +1,7 @@
 //! What a member does with a popped message of a lite topic.
 
+use std::time::Duration;
+
 use rocketmq_codec::message::{ReceiptHandle, RecordParts};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::LitePlace;
@@ -193,7 +195,8 @@ pub struct HandBack<'a> {
 }
 
 /// Takes back a message and the later ones of its batch, and returns its new handle. While the lite topic waits, it is
-/// not in flight.
+/// not in flight. The wait ends by the first of the two clocks, because a member times its short waits in real time
+/// too.
 pub fn hand_back<'a>(
     core: &Core,
     GroupTopic { group, parent, name }: GroupTopic<'_>,
@@ -216,6 +219,9 @@ pub fn hand_back<'a>(
                 batch.failure = failures.keep(offset, text);
             }
             batch.take_back(offset, wait_ms, now_ms);
+            if wait_ms > 0 {
+                batch.end_wait_by(core.connection_clock().uptime() + Duration::from_millis(wait_ms.unsigned_abs()));
+            }
         });
     })?;
     core.waiters.wake_called(&mut Vec::new());

@@ -64,6 +64,7 @@ fn open_due(core: &Core, State { parents, called, .. }: &mut State) -> Duration 
         }
         group.gate.rate_opens_at.take_if(|opens_at| *opens_at <= now);
         group.reopen_due(core.clock.now_ms(), called);
+        group.end_waits(core.connection_clock().uptime(), core.clock.now_ms(), called);
     }
     pause.max(SHORTEST_ROUND)
 }
