@@ -48,7 +48,7 @@ function settings(which) {
     })
   )
   const definitions = read('crates/broker-core/src/config/settings.rs').matchAll(
-    /setting!\(\s*"(?<short>\w+)"[^)]*\)|key: "(?<long>\w+)".*?changes_while_running: \w+/gs
+    /setting!\(\s*"(?<short>\w+)"(?:[^()]|\([^()]*\))*\)|key: "(?<long>\w+)".*?changes_while_running: \w+/gs
   )
   const rows = [...definitions].map(({ 0: definition, groups }) => {
     const key = groups.short ?? groups.long

@@ -28,8 +28,31 @@ export type OptionsOf<Table> = {
   readonly [K in keyof Table]: Table[K] extends Option<infer T, infer _I> ? T : never
 }
 
-function fail(key: string, expected: string, given: unknown): never {
-  throw new ConfigError(`option ${key} must be ${expected}, not ${quoted(given)}`)
+function fail(key: string, expected: string, given: unknown, advice = ''): never {
+  throw new ConfigError(`option ${key} must be ${expected}, not ${quoted(given)}${advice}`)
+}
+
+/** The number in a range that a text such as `8080`, `10,000` or `1e6` stands for. */
+export function meantNumber(text: string, min: number, max: number): number | undefined {
+  const digits = text.trim().replaceAll(/(?<=^[1-9][\d,_ ]{0,20})[,_ ](?=\d{3}(?!\d))/g, '')
+  const number = digits === '' ? NaN : Number(digits)
+  return Number.isSafeInteger(number) && number >= min && number <= max ? number : undefined
+}
+
+/** The only word that starts like a text, in any case, or else the one that it misspells. */
+export function meantWord(text: string, words: readonly string[]): string | undefined {
+  if (text.length > MAX_MISSPELT_LENGTH) return undefined
+  const lower = text.trim().toLowerCase()
+  const startsAlike = (word: string): boolean =>
+    lower.length >= 3 && word.toLowerCase().startsWith(lower.slice(0, Math.min(5, word.length)))
+  const [begun, ...others] = words.filter(startsAlike)
+  if (begun !== undefined && others.length === 0) return begun
+  const near = nearest(lower, words)
+  return editDistance(lower, near.toLowerCase()) <= Math.ceil(near.length / 3) ? near : undefined
+}
+
+function didYouMean(meant: string | number | undefined): string {
+  return meant === undefined ? '' : `; did you mean ${meant}?`
 }
 
 /** An integer from `min` to `max`, inclusive. */
@@ -37,7 +60,11 @@ export function int(defaultValue: number, min: number, max = Number.MAX_SAFE_INT
   return {
     default: defaultValue,
     parse(key, given) {
-      if (!Number.isSafeInteger(given)) fail(key, 'a whole number', given)
+      if (!Number.isSafeInteger(given)) {
+        const meant = typeof given === 'string' ? meantNumber(given, min, max) : undefined
+        const range = max === Number.MAX_SAFE_INTEGER ? `${min} or more` : `${min} to ${max}`
+        fail(key, 'a whole number', given, `; it takes ${range}${didYouMean(meant)}`)
+      }
       if (given < min || given > max) fail(key, `between ${min} and ${max}`, given)
       return given
     }
@@ -65,7 +92,11 @@ export function optionalInt(min: number, max: number): Option<number | undefined
 export function bool(defaultValue: boolean): Option<boolean> {
   return {
     default: defaultValue,
-    parse: (key, given) => (typeof given === 'boolean' ? given : fail(key, 'true or false', given))
+    parse(key, given) {
+      if (typeof given === 'boolean') return given
+      const meant = typeof given === 'string' ? meantWord(given, ['true', 'false']) : undefined
+      return fail(key, 'true or false', given, didYouMean(meant))
+    }
   }
 }
 
@@ -98,8 +129,9 @@ export function oneOf<const W extends readonly string[]>(words: W, defaultValue:
   return {
     default: defaultValue,
     parse(key, given) {
-      if (!words.includes(given)) fail(key, `one of ${words.join(', ')}`, given)
-      return given
+      if (words.includes(given)) return given
+      const meant = typeof given === 'string' ? meantWord(given, words) : undefined
+      return fail(key, `one of ${words.join(', ')}`, given, didYouMean(meant))
     }
   }
 }

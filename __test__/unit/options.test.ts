@@ -36,6 +36,9 @@ describe('options', () => {
     [{ retryTimes: 11 }, /retryTimes must be between 0 and 10, not 11/],
     [{ retryTimes: 1.5 }, /retryTimes must be a whole number, not 1.5/],
     [{ retryTimes: '1' }, /retryTimes must be a whole number, not "1"/],
+    [{ retryTimes: '2' }, /not "2"; it takes 0 (or more|to \d+); did you mean 2\?$/],
+    [{ enabled: 'False' }, /did you mean false\?$/],
+    [{ type: 'lz4' }, /did you mean LZ4\?$/],
     [{ enabled: 'yes' }, /enabled must be true or false/],
     [{ group: '' }, /group must be a non-empty string/],
     [{ type: 'BZIP' }, /type must be one of ZLIB, LZ4/]

@@ -1,15 +1,33 @@
 import { normalize } from 'node:path'
-import { InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import { parseNameServerList } from '../client/name-server-source.js'
+import { meantNumber, meantWord } from '../options.js'
 
 /** Parsers of option values. */
+
+function invalid(rule: string, meant: string | number | undefined): InvalidArgumentError {
+  return new InvalidArgumentError(meant === undefined ? rule : `${rule} Did you mean ${meant}?`)
+}
+
+/** Makes the flags of a command and its subcommands that have choices name the one that was probably meant. */
+export function suggestChoices(command: Command): void {
+  command.commands.forEach(suggestChoices)
+  for (const option of command.options) {
+    const { argChoices, parseArg } = option
+    if (argChoices === undefined || parseArg === undefined) continue
+    option.argParser((text, earlier) => {
+      if (argChoices.includes(text)) return parseArg(text, earlier)
+      throw invalid(`Allowed choices are ${argChoices.join(', ')}.`, meantWord(text, argChoices))
+    })
+  }
+}
 
 /** An integer within an inclusive range. */
 export function whole(min: number, max: number): (text: string) => number {
   return text => {
     const value = Number(text)
     if (!/^\d+$/.test(text) || value < min || value > max) {
-      throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`)
+      throw invalid(`It must be a whole number from ${min} to ${max}.`, meantNumber(text, min, max))
     }
     return value
   }
@@ -72,9 +90,19 @@ export function spanMs(text: string): number | undefined {
 /** A duration such as `30s`, in milliseconds. */
 export function duration(text: string): number {
   const ms = spanMs(text)
-  if (ms === undefined)
-    throw new InvalidArgumentError('It must be a whole number with a unit: 500ms, 30s, 10m, 2h or 1d.')
-  return ms
+  if (ms !== undefined) return ms
+  throw invalid('It must be a whole number with a unit: 500ms, 30s, 10m, 2h or 1d.', meantDuration(text))
+}
+
+/** The duration that a text such as `30 S`, `5min` or `1.5h` stands for, in the largest unit that keeps it whole. */
+function meantDuration(text: string): string | undefined {
+  const spelled = /^(\d+(?:\.\d+)?) ?(ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?)$/
+  const [, count, word] = spelled.exec(text.trim().toLowerCase()) ?? []
+  if (word === undefined) return undefined
+  const ms = Number(count) * SPANS_MS[(word === 'ms' ? word : word[0]) as keyof typeof SPANS_MS]
+  const [unit, unitMs] = Object.entries(SPANS_MS).findLast(([, each]) => ms % each === 0) ?? ['ms', 1]
+  const meant = `${ms / unitMs}${unit}`
+  return spanMs(meant) === undefined ? undefined : meant
 }
 
 /** A duration from 1 ms to 12 hours, in milliseconds. */

@@ -22,6 +22,7 @@ import { replicasCommand } from './admin/replicas.js'
 import { schedulesCommand } from './admin/schedules.js'
 import { topicsCommand } from './admin/topics.js'
 import { usersCommand } from './admin/users.js'
+import { suggestChoices } from './arguments.js'
 import { backupCommand, backupKeyCommand } from './backup/backup.js'
 import { restoreCommand } from './backup/restore.js'
 import { snapshotsCommand } from './backup/snapshots.js'
@@ -90,6 +91,7 @@ Examples:
   }
   for (const command of program.commands) command.helpOption('-h, --help', 'print this help')
   addNamespaceFlag(program)
+  suggestChoices(program)
   program.commandsGroup('Help:')
   addHelpCommand(program)
   return program

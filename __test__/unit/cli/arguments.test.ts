@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { addresses, port, time, whole } from '../../../ts/cli/arguments.js'
+import { Command, Option } from 'commander'
+import { addresses, duration, port, suggestChoices, time, whole } from '../../../ts/cli/arguments.js'
 
 describe('the arguments of the command line', () => {
   it('are whole numbers within their limits, or refused', () => {
@@ -9,6 +10,19 @@ describe('the arguments of the command line', () => {
     for (const text of ['', ' ', '1.5', '-1', '1e3', '0x10', 'ten', '65536', '99999999999999999999']) {
       assert.throws(() => port(text), /whole number from 0 to 65535/, text)
     }
+  })
+
+  it('are refused with the value that was probably meant', () => {
+    assert.throws(() => port('10,911'), /Did you mean 10911\?/)
+    assert.throws(() => port('1,5'), /65535\.$/)
+    assert.throws(() => duration('5 Min'), /Did you mean 5m\?/)
+    assert.throws(() => duration('1.5h'), /Did you mean 90m\?/)
+    assert.throws(() => duration('30'), /1d\.$/)
+    const command = new Command().exitOverride().configureOutput({ writeErr() {} })
+    suggestChoices(command.addOption(new Option('--mode <mode>').choices(['disabled', 'enforcing'])))
+    const modeOf = (text: string): unknown => command.parse(['--mode', text], { from: 'user' }).opts()['mode']
+    assert.equal(modeOf('disabled'), 'disabled')
+    assert.throws(() => modeOf('Enforce'), /are disabled, enforcing\. Did you mean enforcing\?/)
   })
 
   it('are lists of addresses, or refused', () => {

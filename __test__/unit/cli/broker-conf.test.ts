@@ -44,7 +44,7 @@ describe('a broker.conf', () => {
     using directory = new TemporaryDirectory()
     const file = join(directory.path, 'broker.conf')
     await writeFile(file, '# by hand\n\nlistenPort=many\n')
-    const message = `${file}, line 3: listenPort=many: a port expected`
+    const message = `${file}, line 3: listenPort=many: a port from 0 to 65535 expected`
     await assert.rejects(readConf(terminal, file), { code: 'RMQ_SERVER', message })
     await writeFile(file, 'brokerName=a\0b\n')
     await assert.rejects(readConf(terminal, file), /line 1: .*save it as UTF-8/)

@@ -15,6 +15,7 @@ pub mod compression;
 mod excerpt;
 mod frame;
 pub mod header;
+pub mod invalid_value;
 pub mod json;
 pub mod level;
 pub mod message;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::KVTable;
+use rocketmq_codec::invalid_value::InvalidValue;
 use rocketmq_codec::json;
 use rocketmq_remoting::reply::Handled;
 use rocketmq_store::config_file::ConfigFile;
@@ -60,8 +61,8 @@ pub(crate) enum UpdateError {
     BlackList,
     #[error("{0}: no setting of this name server that changes while it runs; {known} do", known = Settings::NAMES.join(", "))]
     Unknown(String),
-    #[error("{0}: true or false expected")]
-    Value(String),
+    #[error("{0}: {1}")]
+    Value(String, InvalidValue),
 }
 
 impl Settings {
@@ -88,8 +89,9 @@ impl Settings {
             }
             let setting = self.named().find(|(known, _)| *known == name.trim());
             let (_, setting) = setting.ok_or_else(|| UpdateError::Unknown(name.trim().to_owned()))?;
-            let value = value.trim().to_ascii_lowercase().parse();
-            *setting = value.map_err(|_error| UpdateError::Value(line.trim().to_owned()))?;
+            let parsed = value.trim().to_ascii_lowercase().parse();
+            *setting =
+                parsed.map_err(|_error| UpdateError::Value(line.trim().to_owned(), InvalidValue::flag(value)))?;
         }
         Ok(self)
     }
@@ -187,7 +189,7 @@ mod tests {
         for (text, why) in [
             ("kvConfigPath=/etc/passwd", "Can not update config in black list."),
             ("listenPort=1", "listenPort: no setting of this name server that changes while it runs"),
-            ("enableTopicList=yes", "enableTopicList=yes: true or false expected"),
+            ("enableTopicList=yes", "enableTopicList=yes: true or false expected (did you mean true?)"),
         ] {
             let error = Settings::default().changed(text).unwrap_err().to_string();
             assert!(error.starts_with(why), "{error}");

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rocketmq_env::{DiskSpace, Fs};
 
+use crate::config_check::nearest_percent;
 use crate::directory::io_at;
 use crate::health::{Health, TooFull};
 use crate::{RetentionConfig, StoreConfig, StoreError};
@@ -58,8 +59,10 @@ struct Thresholds {
 impl Thresholds {
     /// (`CleanCommitLogService#getDiskSpaceCleanForciblyRatio`, `#getDiskSpaceWarningLevelRatio`)
     fn of(retention: &RetentionConfig) -> Self {
-        let clean_forcibly_percent = u32::from(retention.disk_space_clean_forcibly_ratio.clamp(30, 85));
-        let warning_level_percent = u32::from(retention.disk_space_warning_level_ratio.clamp(35, 90));
+        let clean_forcibly_percent =
+            nearest_percent(retention.disk_space_clean_forcibly_ratio, StoreConfig::CLEAN_FORCIBLY_PERCENT);
+        let warning_level_percent =
+            nearest_percent(retention.disk_space_warning_level_ratio, StoreConfig::WARNING_LEVEL_PERCENT);
         let own_limit = retention.disk_full_ratio.map(u32::from);
         Self {
             clean_forcibly_percent: clean_forcibly_percent.min(warning_level_percent),

@@ -60,8 +60,8 @@ pub enum StoreError {
         name: &'static str,
         /// Its value.
         value: u64,
-        /// What is wrong with it.
-        why: &'static str,
+        /// The valid values.
+        why: String,
     },
     /// Bytes copied from another log cannot continue this one.
     #[error("the copied commit log cannot be used at position {position}: {why}")]

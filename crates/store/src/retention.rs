@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use rocketmq_log::with_causes;
 
+use crate::StoreConfig;
 use crate::background::{Background, LOG_FLUSH_TIMEOUT};
+use crate::config_check::nearest_percent;
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
 use crate::history::{Archiving, Deletion, Expiry, ExpiryLimits, Progress, Shares, Shortage};
@@ -109,7 +111,7 @@ impl Retention {
         self.archiving.try_again();
         let manual = &store.manual_rounds;
         let is_manual = manual.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok();
-        let max_used = u32::from(config.disk_max_used_space_ratio.clamp(10, 95));
+        let max_used = nearest_percent(config.disk_max_used_space_ratio, StoreConfig::MAX_USED_PERCENT);
         let deletes_expired = is_manual || usage.percent() > max_used || is_hour_of(&config, store);
         self.delete_from_log(store, now, deletes_expired, config.delete_file_batch_max)
     }

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use rocketmq_codec::body::Secret;
+use rocketmq_codec::invalid_value::{InvalidValue, Unit};
 use rocketmq_codec::json;
 
 use super::values::{ClientAuth, Credentials, SecurityConfig, TlsMode};
 use crate::text_file::by_name;
 
-/// The error says what was expected.
-type Parsed<T> = Result<T, &'static str>;
+type Parsed<T> = Result<T, InvalidValue>;
 type Setter = fn(&mut SecurityConfig, &str) -> Parsed<()>;
 
 macro_rules! set {
@@ -61,20 +61,29 @@ pub(super) const KEYS: &[(&str, Setter)] = &[
     ("tls.server.authClient", |_, text| flag(text).map(drop)),
     ("tlsHandshakeTimeoutMillis", set!(limits.handshake_timeout, millis)),
     ("unauthenticatedTimeoutMillis", set!(limits.timeout, millis)),
-    ("maxUnauthenticatedConnectionsPerAddress", set!(limits.connections_per_address, positive)),
-    ("maxUnauthenticatedBytesPerAddress", set!(limits.bytes_per_address, positive)),
+    ("maxUnauthenticatedConnectionsPerAddress", set!(limits.connections_per_address, count)),
+    ("maxUnauthenticatedBytesPerAddress", set!(limits.bytes_per_address, bytes)),
 ];
 
 fn flag(text: &str) -> Parsed<bool> {
-    by_name(&[("true", true), ("false", false)], text).ok_or("true or false")
+    by_name(&[("true", true), ("false", false)], text).ok_or_else(|| InvalidValue::flag(text))
 }
 
-fn positive(text: &str) -> Parsed<usize> {
-    text.parse().ok().filter(|number| *number > 0).ok_or("a number from 1")
+fn positive(text: &str, unit: Unit) -> Parsed<usize> {
+    let number = text.parse().ok().filter(|number| *number > 0);
+    number.ok_or_else(|| InvalidValue::number(text, unit, 1..=usize::MAX as i128))
+}
+
+fn count(text: &str) -> Parsed<usize> {
+    positive(text, Unit::Count)
+}
+
+fn bytes(text: &str) -> Parsed<usize> {
+    positive(text, Unit::Bytes)
 }
 
 fn millis(text: &str) -> Parsed<Duration> {
-    positive(text).map(|millis| Duration::from_millis(millis as u64))
+    positive(text, Unit::Millis).map(|millis| Duration::from_millis(millis as u64))
 }
 
 /// Paths appear in errors, so a key that was pasted in place of its path must not pass: `LS0tLS1` is `-----` in base64.
@@ -82,7 +91,7 @@ fn path(text: &str) -> Parsed<Option<PathBuf>> {
     let is_der =
         text.len() > 60 && ["MI", "MH", "MC"].iter().any(|start| text.starts_with(start)) && !text.contains('.');
     if is_der || text.contains("-----") || text.starts_with("LS0tLS1") || text.contains(char::is_control) {
-        return Err(r"the path of a file (not its content; write \ as \\)");
+        return Err(r"the path of a file (not its content; write \ as \\)".into());
     }
     Ok((!text.is_empty()).then(|| text.into()))
 }
@@ -98,7 +107,10 @@ fn names(text: &str) -> Parsed<Vec<String>> {
 /// Apache's lists may also have gRPC methods, which no remoting request matches.
 fn request_codes(text: &str) -> Parsed<Vec<i32>> {
     let codes = names(text)?.into_iter().filter(|name| !name.starts_with("apache.rocketmq."));
-    codes.map(|code| code.parse().ok()).collect::<Option<_>>().ok_or("request codes separated by commas")
+    codes
+        .map(|code| code.parse().ok())
+        .collect::<Option<_>>()
+        .ok_or_else(|| "numeric request codes separated by commas".into())
 }
 
 fn credentials(text: &str) -> Parsed<Option<Credentials>> {
@@ -111,14 +123,14 @@ fn credentials(text: &str) -> Parsed<Option<Credentials>> {
         .filter(|parsed| parsed.pairs().all(is_complete))
         .ok_or(r#"{"username":"...","password":"..."} or {"accessKey":"...","secretKey":"..."} on one line"#)?;
     if parsed.also_accept.as_ref().is_some_and(|second| second.also_accept.is_some()) {
-        return Err("at most one alsoAccept");
+        return Err("at most one alsoAccept".into());
     }
     Ok(Some(parsed))
 }
 
 fn one_pair(text: &str) -> Parsed<Option<Credentials>> {
     match credentials(text)? {
-        Some(Credentials { also_accept: Some(_), .. }) => Err("one pair without alsoAccept"),
+        Some(Credentials { also_accept: Some(_), .. }) => Err("one pair without alsoAccept".into()),
         parsed => Ok(parsed),
     }
 }
@@ -140,15 +152,15 @@ fn apache_class(text: &str) -> Parsed<bool> {
     {
         return Ok(!text.is_empty());
     }
-    Err("one of Apache's built-in classes (Java plug-ins cannot run here)")
+    Err("one of Apache's built-in classes (Java plug-ins cannot run here)".into())
 }
 
 fn tls_mode(text: &str) -> Parsed<TlsMode> {
     let modes = [TlsMode::Disabled, TlsMode::Permissive, TlsMode::Enforcing].map(|mode| (mode.name(), mode));
-    by_name(&modes, text).ok_or("disabled, permissive or enforcing")
+    by_name(&modes, text).ok_or_else(|| InvalidValue::name(text, &modes.map(|(name, _)| name)))
 }
 
 fn client_auth(text: &str) -> Parsed<ClientAuth> {
     let names = [("none", ClientAuth::None), ("optional", ClientAuth::Optional), ("require", ClientAuth::Require)];
-    by_name(&names, text).ok_or("none, optional or require")
+    by_name(&names, text).ok_or_else(|| InvalidValue::name(text, &names.map(|(name, _)| name)))
 }

@@ -45,7 +45,7 @@ impl SecurityConfig {
                 None => Ok(false),
             };
         };
-        set(self, value.trim()).map_err(|expected| format!("{key}: {expected} expected"))?;
+        set(self, value.trim()).map_err(|invalid| format!("{key}: {invalid}"))?;
         self.given.insert(key);
         Ok(true)
     }

@@ -7,7 +7,9 @@ fn settings_that_would_leave_the_server_open_are_errors_without_secrets() {
     for (settings, cause) in [
         ("authorizationEnabled=true", "needs authenticationEnabled=true"),
         ("authenticationEnabled=true", "there is no user"),
-        ("authenticationEnabled=yes", "true or false"),
+        ("authenticationEnabled=yes", "true or false expected (did you mean true?)"),
+        ("tls.server.mode=enforce", "disabled, permissive or enforcing expected (did you mean enforcing?)"),
+        ("tlsHandshakeTimeoutMillis=5s", "milliseconds from 1 up expected (did you mean 5000?)"),
         (
             "\nauthenticationEnable=true",
             "line 2: authenticationEnable: no such setting; did you mean authenticationEnabled?",

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rocketmq_codec::excerpt;
+use rocketmq_codec::invalid_value::InvalidValue;
 use rocketmq_codec::properties::{PropertiesError, Property, nearest, parse_properties};
 
 use super::apache_keys::APACHE_KEYS;
@@ -31,7 +32,7 @@ pub enum ConfigError {
         what: &'static str,
     },
     /// The value has the wrong type for the key.
-    #[error("{key}={}: {expected} expected{}", excerpt(value), if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
+    #[error("{key}={}: {invalid}{}", excerpt(value), if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
     BadValue {
         /// Line, from 1.
         line: usize,
@@ -39,8 +40,8 @@ pub enum ConfigError {
         key: String,
         /// The value in the file.
         value: String,
-        /// A description of the valid values.
-        expected: &'static str,
+        /// The valid values, and the one that was probably meant.
+        invalid: InvalidValue,
     },
     /// A security setting is invalid. Its value is not quoted.
     #[error("{cause}")]
@@ -180,14 +181,14 @@ impl BrokerConfigFile {
             }
         } else if LITE_SWITCHES.iter().any(|(name, _)| *name == key) {
             if !["true", "false"].iter().any(|allowed| value.eq_ignore_ascii_case(allowed)) {
-                return Err(bad_value(line, key, value, "true or false"));
+                return Err(bad_value(line, key, value, InvalidValue::flag(value)));
             }
             if key == "enableMultiDispatch" && value.eq_ignore_ascii_case("true") {
                 self.warnings.push(NO_LIGHT_QUEUES.to_owned());
             }
         } else if let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) {
-            if let Err(expected) = (setting.set)(&mut self.config, value) {
-                return Err(bad_value(line, key, value, expected));
+            if let Err(invalid) = (setting.set)(&mut self.config, value) {
+                return Err(bad_value(line, key, value, invalid));
             }
             if has_lone_backslash {
                 self.warnings.push(format!(r"{key}={value}: a single \ counts for nothing; write \\ or /"));
@@ -206,10 +207,13 @@ impl BrokerConfigFile {
     }
 }
 
-pub(crate) fn bad_value(line: usize, key: String, value: &str, expected: &'static str) -> ConfigError {
-    // The part before an @ may be a password.
-    let value = value.rsplit_once('@').map_or(value.to_owned(), |(_, host)| format!("***@{host}"));
-    ConfigError::BadValue { line, key, value, expected }
+pub(crate) fn bad_value(line: usize, key: String, value: &str, invalid: InvalidValue) -> ConfigError {
+    let (value, invalid) = match value.rsplit_once('@') {
+        // The part before an @ may be a password, which a suggestion would repeat.
+        Some((_, host)) => (format!("***@{host}"), invalid.suggesting(None)),
+        None => (value.to_owned(), invalid),
+    };
+    ConfigError::BadValue { line, key, value, invalid }
 }
 
 /// The warning for a key that this broker does not use.
@@ -217,7 +221,7 @@ pub(crate) fn without_effect(key: &str) -> String {
     if APACHE_KEYS.split(' ').any(|name| name == key) {
         format!("{key}{NO_EFFECT}")
     } else {
-        match nearest(key, APACHE_KEYS.split(' ')) {
+        match nearest(key, APACHE_KEYS.split(' ').chain(SETTINGS.iter().map(|setting| setting.key))) {
             Some(name) => format!("{key}: no such setting; did you mean {name}?", key = excerpt(key)),
             None => format!("{key}: no such setting", key = excerpt(key)),
         }
@@ -335,9 +339,9 @@ mod tests {
     #[test]
     fn an_error_knows_its_line_and_says_what_to_do() {
         for (text, line, message) in [
-            ("# a\n\nlistenPort=\\\n many\n", 3, "listenPort=many: a port expected"),
-            ("a=1\r\nfileReservedTime=72 # hours", 2, "small enough, expected; a comment needs a line of its own"),
-            ("namesrvAddr=http://me:secret@a:1", 1, "namesrvAddr=***@a:1: name servers as host:port"),
+            ("# a\n\nlistenPort=\\\n many\n", 3, "listenPort=many: a port from 0 to 65535 expected"),
+            ("a=1\r\nfileReservedTime=72 # hours", 2, "(did you mean 72?); a comment needs a line of its own"),
+            ("namesrvAddr=http://me:secret@a:1", 1, "namesrvAddr=***@a:1: addresses as host:port"),
             ("b\0r\0o\0", 1, "save it as UTF-8"),
             ("storePathRootDir=C:\\users", 1, r"a backslash itself is written \\"),
             ("storePathRootDir=C:\\new", 1, r"with \ written as \\"),
@@ -356,6 +360,52 @@ mod tests {
     }
 
     #[test]
+    fn a_refusal_names_the_range_and_the_value_that_was_meant() {
+        for (line, expected, meant) in [
+            ("diskSpaceCleanForciblyRatio=0.85", "a whole percentage from 30 to 85", "85"),
+            ("diskSpaceWarningLevelRatio=0.98", "a whole percentage from 35 to 90", "90"),
+            ("diskFullRatio=98%", "a whole percentage from 0 to 100", "98"),
+            ("mappedFileSizeCommitLog=1G", "a whole number of bytes from 1024 to 2147483647", "1073741824"),
+            ("flushIntervalCommitLog=1s", "a whole number of milliseconds from 0 up", "1000"),
+            ("fileReservedTime=3d", "a whole number of hours from 0 to 4294967295", "72"),
+            ("flushDiskType=sync_flush", "ASYNC_FLUSH or SYNC_FLUSH", "SYNC_FLUSH"),
+            ("brokerRole=SALVE", "ASYNC_MASTER, SYNC_MASTER or SLAVE", "SLAVE"),
+            ("autoCreateTopicEnable=no", "true or false", "false"),
+            ("bindAddress=localhost", "an IP address", "127.0.0.1"),
+            ("namesrvAddr=a:9876；b：9876", "addresses as host:port (separated by ;)", "a:9876;b:9876"),
+            ("deleteWhen=04:00,16:00", "hours from 00 to 23 (separated by ;)", "04;16"),
+            ("messageDelayLevel=1s, 5M", "times such as 30s, 5m, 2h or 1d (separated by one space)", "1s 5m"),
+        ] {
+            let error = BrokerConfigFile::parse(line).unwrap_err().to_string();
+            assert_eq!(error, format!("{line}: {expected} expected (did you mean {meant}?)"));
+        }
+        let error = BrokerConfigFile::parse("namesrvAddr=secret@a:1 b:2").unwrap_err().to_string();
+        assert!(!error.contains("secret"), "{error}");
+    }
+
+    #[test]
+    fn every_setting_accepts_what_its_refusal_suggests() {
+        for setting in SETTINGS {
+            let set = |value: &str| (setting.set)(&mut BrokerConfig::new("/data"), value);
+            for value in ["0.85", "1G", "30s", "2d", "\"8\"", "70000.0", "-1.0", "yes", "4,5", "pop", "localhost"] {
+                let Some(meant) = set(value).err().and_then(|invalid| invalid.meant().map(str::to_owned)) else {
+                    continue;
+                };
+                assert_eq!(set(&meant), Ok(()), "{}={value}", setting.key);
+            }
+        }
+    }
+
+    #[test]
+    fn the_unusual_values_that_apache_applies_are_accepted() {
+        let text = "brokerRole=SYNC_MASTER haListenPort=-1 brokerElectionPriority=-5 deleteWhen=04;16; metricsExporterType=2 \
+            startAcceptSendRequestTimeStamp=-1";
+        let BrokerConfig { replication, store, .. } = BrokerConfigFile::parse(&text.replace(' ', "\n")).unwrap().config;
+        assert_eq!((replication.listen_port, replication.election_priority), (Some(0), -5));
+        assert_eq!(store.retention.delete_when, [4, 16]);
+    }
+
+    #[test]
     fn every_setting_is_shown_as_it_can_be_read() {
         let shown = BrokerConfig::new("/data").settings();
         let text: String = shown.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
@@ -369,6 +419,7 @@ mod tests {
     fn an_unknown_key_is_a_warning_with_the_nearest_name() {
         let file = BrokerConfigFile::parse("listenPorts=1\n").unwrap();
         assert_eq!(file.warnings, ["listenPorts: no such setting; did you mean listenPort?"]);
+        assert_eq!(without_effect("diskFullRation"), "diskFullRation: no such setting; did you mean diskFullRatio?");
     }
 
     #[test]
@@ -409,6 +460,6 @@ mod tests {
             assert!(matches!(error, ConfigError::NotSupported { .. }), "{line}: {error}");
         }
         let error = BrokerConfigFile::parse("listenPort=many").unwrap_err();
-        assert_eq!(error.to_string(), "listenPort=many: a port expected");
+        assert_eq!(error.to_string(), "listenPort=many: a port from 0 to 65535 expected");
     }
 }

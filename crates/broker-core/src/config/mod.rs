@@ -1,11 +1,12 @@
 //! Settings of a broker, with Apache's names and defaults, and their reading from a `broker.conf`.
 
-mod apache_keys;
+pub(crate) mod apache_keys;
 pub(crate) mod file;
 mod outside_address;
 mod portable;
 pub(crate) mod replication;
 pub(crate) mod settings;
+mod value;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};

@@ -6,8 +6,6 @@ use std::str::FromStr;
 
 /// The longest name in the DNS.
 const MAX_HOST_BYTES: usize = 253;
-const EXPECTED: &str =
-    "one host or host:port that clients can connect to, such as mq.example:30911 or [2001:db8::1]:30911,";
 
 /// Where clients in another network reach a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +16,11 @@ pub struct OutsideAddress {
     pub port: Option<u16>,
 }
 
+impl OutsideAddress {
+    pub(super) const EXPECTED: &str =
+        "one host or host:port that clients can connect to (such as mq.example:30911 or [2001:db8::1]:30911)";
+}
+
 impl FromStr for OutsideAddress {
     /// Describes the valid values.
     type Err = &'static str;
@@ -26,10 +29,10 @@ impl FromStr for OutsideAddress {
         if let Some(host) = parse_host(text) {
             return Ok(Self { host, port: None });
         }
-        let (host, port) = text.rsplit_once(':').ok_or(EXPECTED)?;
+        let (host, port) = text.rsplit_once(':').ok_or(Self::EXPECTED)?;
         match (parse_host(host), port.parse()) {
             (Some(host), Ok(port @ 1..)) => Ok(Self { host, port: Some(port) }),
-            _ => Err(EXPECTED),
+            _ => Err(Self::EXPECTED),
         }
     }
 }

@@ -80,7 +80,7 @@ impl BrokerConfig {
         for (key, value) in settings {
             let setting = SETTINGS.iter().find(|setting| setting.key == key);
             let setting = setting.ok_or_else(|| format!("the setting {key} is from a later release; use that"))?;
-            (setting.set)(&mut self, value).map_err(|expected| format!("{key}={value}: {expected} is expected"))?;
+            (setting.set)(&mut self, value).map_err(|invalid| format!("{key}={value}: {invalid}"))?;
         }
         Ok(self)
     }

@@ -180,7 +180,8 @@ impl ReplicationConfig {
             }
             _ if self.master_address.len() > 1 => "haMasterAddress takes one address",
             _ if self.is_enabled() && intervals.contains(&Duration::ZERO) => {
-                "the heartbeat intervals and periods of replication must be above 0"
+                "haSendHeartbeatInterval, checkSyncStateSetPeriod, syncBrokerMetadataPeriod and brokerHeartbeatInterval must \
+                 each be 1 millisecond or more"
             }
             _ => return None,
         })

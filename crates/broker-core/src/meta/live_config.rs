@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use rocketmq_auth::SecurityConfig;
+use rocketmq_codec::invalid_value::InvalidValue;
 use rocketmq_codec::json;
 use rocketmq_codec::properties::parse_properties;
 use serde::{Deserialize, Serialize};
@@ -103,8 +104,7 @@ impl LiveConfig {
 
     fn parse(&self, setting: &Setting, value: &str, line: usize) -> Result<String, UpdateError> {
         let mut config = BrokerConfig::clone(&self.started.load());
-        (setting.set)(&mut config, value)
-            .map_err(|expected| bad_value(line, setting.key.to_owned(), value, expected))?;
+        (setting.set)(&mut config, value).map_err(|invalid| bad_value(line, setting.key.to_owned(), value, invalid))?;
         Ok((setting.show)(&config))
     }
 
@@ -129,7 +129,7 @@ impl LiveConfig {
         let mut config = BrokerConfig::clone(&started);
         for (key, Update { value, .. }) in &next {
             change(&mut config, changeable(key)?, value)
-                .map_err(|expected| bad_value(1, key.clone(), value, expected))?;
+                .map_err(|invalid| bad_value(1, key.clone(), value, invalid))?;
         }
         *updates = next;
         self.file.changed("", false);
@@ -209,7 +209,7 @@ fn changeable(key: &str) -> Result<&'static Setting, UpdateError> {
     Ok(setting)
 }
 
-fn change(config: &mut BrokerConfig, setting: &Setting, value: &str) -> Result<(), &'static str> {
+fn change(config: &mut BrokerConfig, setting: &Setting, value: &str) -> Result<(), InvalidValue> {
     (setting.set)(config, value)?;
     config.given.insert(setting.key.to_owned(), value.to_owned());
     Ok(())
@@ -255,7 +255,7 @@ mod tests {
             ("listenPort=1", "listenPort cannot change while the broker runs"),
             ("storePathRootDir=/tmp", "storePathRootDir cannot change while the broker runs"),
             ("brokerConfigPath=/tmp/x", "Can not update config in black list."),
-            ("transactionCheckMax=many", "transactionCheckMax=many: a number from 0"),
+            ("transactionCheckMax=many", "transactionCheckMax=many: a whole number from 0 to 2147483647"),
             ("transactionCheckMx=1", "did you mean transactionCheckMax?"),
             ("sendMessageThreadPoolNums=1", "has no effect on this one"),
         ] {

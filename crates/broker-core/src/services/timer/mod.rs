@@ -19,8 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_codec::invalid_value;
 use rocketmq_env::Fs;
 use rocketmq_log::{LogError, with_causes};
+use rocketmq_store::StoreConfig;
 use rocketmq_store::StoreError;
 
 use super::runner::Attempt;
@@ -41,7 +43,7 @@ pub(crate) const FILE: &str = "config/timercheck";
 /// How long retention waits for a busy service before it leaves a file for its next round.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 /// Smallest file of the log; useful only in tests.
-const MIN_FILE_BYTES: u64 = 1024;
+pub(crate) const MIN_FILE_BYTES: u64 = 1024;
 /// How often the checkpoint is written while messages arrive (`timerFlushIntervalMs`).
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// A round ends after this many batches, so that a backlog delays neither a stop nor the checkpoint.
@@ -106,10 +108,12 @@ impl Timers {
     pub(crate) fn load(writer: Arc<Writer>, fs: &Arc<dyn Fs>) -> Result<Self, BrokerError> {
         let config = writer.meta.config();
         let (root, file_bytes) = (&config.store.root, config.mapped_file_size_timer_log);
-        if file_bytes < MIN_FILE_BYTES {
-            let why = "a file of the timer log has at least 1024 bytes";
-            return Err(StoreError::Config { name: "mappedFileSizeTimerLog", value: file_bytes, why }.into());
-        }
+        StoreConfig::check_range(
+            "mappedFileSizeTimerLog",
+            file_bytes,
+            invalid_value::Unit::Bytes,
+            MIN_FILE_BYTES..=u64::MAX,
+        )?;
         let failed = |path: PathBuf| move |source| BrokerError::ConfigFile { path, source };
         let checkpoint_file = CheckpointFile { fs: Arc::clone(fs), path: root.join(FILE) };
         let checkpoint = checkpoint_file.load().map_err(failed(checkpoint_file.path.clone()))?;
