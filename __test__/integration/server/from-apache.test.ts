@@ -196,3 +196,19 @@ it('check-migration lists every refusal of a start, and changes nothing', async 
     assert.match(lines, expected)
   assert.deepEqual(readdirSync(data, { recursive: true }).length, 3)
 })
+
+it("check-migration names a default that differs from Apache's, until the file sets the value", async () => {
+  using directory = new TemporaryDirectory()
+  const [conf, data] = [join(directory.path, 'broker.conf'), join(directory.path, 'store')]
+  mkdirSync(join(data, 'config'), { recursive: true })
+  const topicConfigTable = { Urgent: { attributes: { 'message.type': 'PRIORITY' } } }
+  writeFileSync(join(data, 'config', 'topics.json'), JSON.stringify({ topicConfigTable }))
+  const check = async (settings: string): Promise<string> => {
+    writeFileSync(conf, `brokerRole=SYNC_MASTER\n${settings}`)
+    const run = cli('check-migration', '-c', conf, '--data', data, '--json')
+    assert.equal(await run.exited(), 0)
+    return run.stdout
+  }
+  assert.match(await check(''), /without inSyncReplicas, a SYNC_MASTER waits.*without useSeparateRetryQueue/)
+  assert.doesNotMatch(await check('inSyncReplicas=1\nuseSeparateRetryQueue=false'), /inSyncReplicas|RetryQueue/)
+})

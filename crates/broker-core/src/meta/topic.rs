@@ -23,7 +23,7 @@ const KEPT_QUEUES: usize = 1024;
 /// dependent load counts.
 const INLINE_QUEUES: usize = 4;
 
-const PRIORITY_TYPE: &str = "PRIORITY";
+pub(crate) const PRIORITY_TYPE: &str = "PRIORITY";
 
 /// What a new topic still lacks before a write to it may be acknowledged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,7 +174,7 @@ impl Topic {
     }
 }
 
-fn is_of_type(config: &TopicConfig, kind: &str) -> bool {
+pub(crate) fn is_of_type(config: &TopicConfig, kind: &str) -> bool {
     config.attributes.get(MESSAGE_TYPE).is_some_and(|own| own == kind)
 }
 

@@ -13,10 +13,12 @@ use rocketmq_store::config_file::ConfigFile;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::differing_defaults::{Migrated, without_defaults};
 use crate::config::file::NO_EFFECT;
 use crate::config::{BrokerConfig, BrokerConfigFile, ConfigError};
 use crate::meta::attributes::verify_topic_attribute;
 use crate::meta::static_topics::{Mappings, unserved};
+use crate::meta::topic::{PRIORITY_TYPE, is_of_type};
 use crate::role::foreign;
 use crate::role::open::check_settings;
 
@@ -53,10 +55,11 @@ impl Report {
             if config.security.acl.v1_enabled {
                 report.differs("its plain_acl.yml is imported", "run this check with -c on its machine, to see how");
             }
-            report.differs(LOOPBACK, LOOPBACK_REMEDY);
-            match json::from_slice(topics) {
-                Ok(topics) => report.topics(&config, topics),
-                Err(error) => report.add(Verdict::Refused, format!("its topics cannot be read: {error}"), None),
+            let topics = json::from_slice(topics)
+                .map_err(|error| report.add(Verdict::Refused, format!("its topics cannot be read: {error}"), None));
+            topics.iter().for_each(|topics| report.topics(&config, topics));
+            if let Ok((file, _)) = BrokerConfigFile::parse_leniently(&without_defaults(settings)) {
+                report.defaults(&file.config, topics.ok(), "unless its file sets");
             }
         }
         report.sorted()
@@ -66,11 +69,10 @@ impl Report {
     pub fn of_files(settings: &str, fs: &Arc<dyn Fs>) -> Self {
         let mut report = Self::default();
         if let Some(config) = report.settings(settings) {
-            if config.bind_address.is_loopback() {
-                report.differs(LOOPBACK, LOOPBACK_REMEDY);
-            }
             report.security_files(&config, fs);
-            report.directory(&config, fs);
+            let topics = report.directory(&config, fs);
+            topics.iter().for_each(|topics| report.topics(&config, topics));
+            report.defaults(&config, topics, "without");
         }
         report.sorted()
     }
@@ -113,7 +115,8 @@ impl Report {
             );
         }
         self.of_start(check_settings(&config).map(|()| warnings));
-        if errors.is_empty() {
+        self.of_start(config.store.clone().check().map(|()| Vec::new()));
+        if errors.is_empty() && self.0.iter().all(|item| item.verdict != Verdict::Refused) {
             self.add(Verdict::Works, "its settings are accepted", None);
         }
         if config.security.acl.authentication_enabled {
@@ -125,6 +128,15 @@ impl Report {
         Some(config)
     }
 
+    /// Names the defaults that it would feel. `condition` goes before the name of each.
+    fn defaults(&mut self, config: &BrokerConfig, topics: Option<TopicConfigSerializeWrapper>, condition: &str) {
+        let mut topics = topics.iter().flat_map(|all| all.topic_config_table.values());
+        let migrated = Migrated { config, has_priority_topics: topics.any(|topic| is_of_type(topic, PRIORITY_TYPE)) };
+        for default in migrated.differences() {
+            self.differs(format!("{condition} {}, {}", default.key, default.effect), default.remedy);
+        }
+    }
+
     fn security_files(&mut self, config: &BrokerConfig, fs: &Arc<dyn Fs>) {
         let (mut warnings, directory) = (Vec::new(), config.store.root.join("config"));
         let resolved = config.security.clone().resolve(&**fs, &mut warnings);
@@ -133,15 +145,18 @@ impl Report {
         self.of_start(examined.map(|()| warnings));
     }
 
-    fn directory(&mut self, config: &BrokerConfig, fs: &Arc<dyn Fs>) {
+    /// Returns its topics, unless it is refused as a whole.
+    fn directory(&mut self, config: &BrokerConfig, fs: &Arc<dyn Fs>) -> Option<TopicConfigSerializeWrapper> {
         let root = &config.store.root;
         if !fs.exists(&root.join("config")).unwrap_or(false) {
             let what = format!("{} is no data directory, so the broker would start empty", root.display());
             let remedy = "name it with --data or storePathRootDir; Apache's default is ~/store";
-            return self.add(Verdict::Refused, what, Some(remedy));
+            self.add(Verdict::Refused, what, Some(remedy));
+            return None;
         }
         if let Err(error) = foreign::check(&**fs, config) {
-            return self.of_start(Err(error));
+            self.of_start(Err(error));
+            return None;
         }
         let before = self.0.len();
         self.file_sizes(&config.store, &**fs);
@@ -156,7 +171,7 @@ impl Report {
                 None,
             );
         }
-        self.topics(config, TopicConfigSerializeWrapper { topic_queue_mapping_detail_map: Some(mappings), ..topics });
+        Some(TopicConfigSerializeWrapper { topic_queue_mapping_detail_map: Some(mappings), ..topics })
     }
 
     fn file_sizes(&mut self, given: &StoreConfig, fs: &dyn Fs) {
@@ -186,8 +201,8 @@ impl Report {
         }
     }
 
-    fn topics(&mut self, config: &BrokerConfig, topics: TopicConfigSerializeWrapper) {
-        let (mappings, mut working) = (topics.topic_queue_mapping_detail_map.unwrap_or_default(), 0);
+    fn topics(&mut self, config: &BrokerConfig, topics: &TopicConfigSerializeWrapper) {
+        let (mappings, mut working) = (topics.topic_queue_mapping_detail_map.as_ref(), 0);
         for (name, topic) in &topics.topic_config_table {
             let before = self.0.len();
             for (key, value) in &topic.attributes {
@@ -198,7 +213,8 @@ impl Report {
                 };
                 self.add(verdict, format!("topic {name}: {cause}"), Some(remedy));
             }
-            if let Some(what) = mappings.get(name).and_then(|mapping| unserved(mapping, &config.broker_name)) {
+            let mapping = mappings.and_then(|mappings| mappings.get(name));
+            if let Some(what) = mapping.and_then(|mapping| unserved(mapping, &config.broker_name)) {
                 self.add(Verdict::Refused, what, None);
             }
             working += usize::from(self.0.len() == before);
@@ -210,9 +226,6 @@ impl Report {
         );
     }
 }
-
-const LOOPBACK: &str = "without bindAddress in its file, this broker listens on 127.0.0.1 only";
-const LOOPBACK_REMEDY: &str = "set bindAddress=0.0.0.0, or pass --host";
 
 fn remedy_for(error: &ConfigError) -> &'static str {
     match error {
