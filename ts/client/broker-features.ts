@@ -5,9 +5,6 @@ import { encodeHeartbeat } from './heartbeat.js'
 import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
-/** That of 5.5.0. */
-const OWN_VERSION = 513
-
 /** What the broker at the other end of a connection can do: its row of the table, and this package's extensions. */
 export interface Features extends Capabilities {
   /** Whether it is the remoting port of Apache's proxy. */
@@ -32,14 +29,15 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
   const hasRegion = 'MSG_REGION' in extFields
   const capabilities = capabilitiesOf(version, hasRegion)
   const { sharedSends, checksOrder, wireCompression, keepsClaims, maxRetryDelayMs } = extFields
-  if (sharedSends === undefined) {
+  // Every release of ours has sent the version of 5.5.0.
+  const isTooOld = !capabilities.hasTimers
+  if (isTooOld || sharedSends === undefined) {
     const isProxy = hasRegion || version === 0
-    // Every release of ours has sent the version of 5.5.0.
-    const isOwn = capabilities.hasTimers ? undefined : false
+    const isOwn = isTooOld ? false : undefined
     return { ...capabilities, isProxy, takesSharedFrames: false, checksOrder: false, isOwn }
   }
   return {
-    ...capabilitiesOf(OWN_VERSION),
+    ...capabilities,
     isProxy: false,
     takesSharedFrames: sharedSends === 'true',
     checksOrder: checksOrder === 'true',
