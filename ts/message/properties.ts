@@ -78,10 +78,12 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
 
 /** How Apache and the hosted services begin the names of their properties. Users may set some of those. */
 const SERVER_PREFIX = /^(?:__|_SYS_|INNER_|TIMER_)/
+/** Spring's names for the types of a body, such as `__TypeId__`. */
+const TYPE_HEADER = /^__\w*TypeId__$/
 
 /** Whether some server may act on a property of this name. */
 export function mayConcernServer(name: string): boolean {
-  return RESERVED_PROPERTIES.has(name) || SERVER_PREFIX.test(name)
+  return RESERVED_PROPERTIES.has(name) || (SERVER_PREFIX.test(name) && !TYPE_HEADER.test(name))
 }
 
 /** The properties of that kind which mean the same in a list. Servers read all others only from a single message. */

@@ -31,6 +31,8 @@ export interface Capabilities {
   readonly nameServerIgnoresUnknown: boolean
   /** Whether a name server can give a broker its permission to write again. */
   readonly knowsAddWritePerm: boolean
+  /** Whether a broker fails on a retry that names no limit (`SendMessageProcessor.java#handleRetryAndDLQ` of 4.9.2). */
+  readonly needsRetryLimit: boolean
   /** A broker without timers accepts them, and delivers them at once. */
   readonly hasTimers: boolean
   /** Whether topics have attributes, such as a type. A broker without them accepts and ignores them. */
@@ -57,6 +59,7 @@ const UNKNOWN: Capabilities = {
   brokerIgnoresUnknown: false,
   nameServerIgnoresUnknown: false,
   knowsAddWritePerm: true,
+  needsRetryLimit: false,
   hasTimers: true,
   hasAttributes: true,
   searchesExactly: true,
@@ -75,6 +78,7 @@ const OLDEST: Capabilities = {
   brokerIgnoresUnknown: true,
   nameServerIgnoresUnknown: true,
   knowsAddWritePerm: false,
+  needsRetryLimit: true,
   hasTimers: false,
   hasAttributes: false,
   searchesExactly: false,
@@ -89,6 +93,7 @@ const CHANGES: readonly (readonly [release: string, version: number, changes: Pa
   ['4.9.0', 392, { lists: 'unchecked' }],
   ['4.9.1', 394, { brokerIgnoresUnknown: false }],
   ['4.9.2', 396, { knowsAddWritePerm: true }],
+  ['4.9.3', 398, { needsRetryLimit: false }],
   [
     '5.0.0',
     412,

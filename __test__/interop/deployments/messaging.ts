@@ -151,6 +151,20 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
     })
   }
 
+  it('has the broker retry a failed message with default options', async () => {
+    const { at, topic, sending, consuming } = await prepare('Default')
+    await using producer = await startProducer(at, sending)
+    await producer.send({ topic, body: 'x' })
+    await using consumer = await TestConsumer.start(at, {
+      ...consuming,
+      topic,
+      onError: allow(LISTENER_FAILURE),
+      listener: ([message]) => assert.ok(message!.reconsumeTimes > 0)
+    })
+    const [retried] = await consumer.untilReceived(1)
+    assert.equal(retried!.getProperty('RETRY_TOPIC'), topic)
+  })
+
   it('commits transactions, at once or when the broker checks', async () => {
     const { at, topic, sending, consuming } = await prepare('Transaction', 'TRANSACTION')
     await using producer = new TransactionProducer({

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import type { Admin, MessageQueue, OffsetStorage, Producer, PushConsumerInit } from '../../../ts/index.js'
-import { LitePullConsumer } from '../../../ts/index.js'
+import { LitePullConsumer, SimpleConsumer } from '../../../ts/index.js'
 import { startAdmin, startProducer } from '../clients/clients.js'
 import { KINDS, type Subject, push, untilArrived } from '../clients/consumer-kinds.js'
 import { KillableRegistry } from '../clients/killable.js'
@@ -143,6 +143,24 @@ export function checkAddedQueues(masters: () => TwoMasters) {
       assert.deepEqual(await untilArrived({ receive: () => second.poll(100) }, wanted), wanted)
     })
   }
+
+  it('a group that goes on by POP keeps the start of a queue that it had not assigned', async () => {
+    const topic = 'ThenPop'
+    const [one, other] = await grow(topic, 'a', 2)
+    await fill([one!, other!], 'old')
+    const assigning = new LitePullConsumer(optionsOf(topic))
+    assigning.assign([one!])
+    await assigning.start()
+    await assigning.shutdown()
+    const sent = await fill([other!], 'new')
+    await using popping = new SimpleConsumer({
+      namesrvAddr: optionsOf(topic).namesrvAddr,
+      consumerGroup: optionsOf(topic).consumerGroup
+    })
+    popping.subscribe(topic)
+    await popping.start()
+    assert.deepEqual(await untilArrived({ receive: () => popping.receive({ waitMs: 100 }) }, sent), sent)
+  })
 
   it('an offsetStore with offsets for some queues goes on at the start of the group in the others', async () => {
     const topic = 'Rows'

@@ -120,7 +120,7 @@ describe('a property that a server may act on', () => {
         await send(producer, { properties: { [name]: '1' } })
       }
       assert.equal(remoting.sends.splice(0).some(isList), false)
-      await send(producer, { properties: { __CONTENT_TYPE: 'text/plain', own: '__value' } })
+      await send(producer, { properties: { __CONTENT_TYPE: 'text/plain', __TypeId__: 'Order', own: '__value' } })
       assert.deepEqual(sizesOf(remoting.sends), [20])
       await producer.shutdown()
     })
@@ -176,6 +176,21 @@ describe('a server that refuses every list', () => {
     remoting.onSend = send => (isList(send) ? refused(send, 29, 'not here') : stored(send))
     assert.equal((await producer.sendBatch(messages())).length, 20)
     assert.deepEqual(remoting.sends.slice(1).flatMap(bodiesOf), BODIES)
+    await producer.shutdown()
+  })
+
+  it('for its rate gets ever smaller ones from sendBatch()', async t => {
+    mockTimers(t)
+    const { remoting, producer } = await warmProducer()
+    remoting.onSend = send => (bodiesOf(send).length > 6 ? refused(send, 215, 'over the limit') : stored(send))
+    const sent = producer.sendBatch(messages())
+    for (let step = 0; step < 40; step++) {
+      await settle()
+      t.mock.timers.tick(100)
+    }
+    const accepted = remoting.sends.map(bodiesOf).filter(({ length }) => length <= 6)
+    assert.deepEqual(accepted.flat(), BODIES)
+    await sent
     await producer.shutdown()
   })
 

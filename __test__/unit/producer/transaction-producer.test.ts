@@ -432,7 +432,7 @@ describe('a backlog of checks', () => {
 
 describe('a check whose call hangs', () => {
   it('is made again beside it, and only the first outcome is sent', async () => {
-    await using scene = await withHeldCalls(poolOf(2))
+    await using scene = await withHeldCalls(poolOf(3))
     for (const [index, state] of (['hangs', 'UNKNOW', 'COMMIT_MESSAGE'] as const).entries()) {
       await scene.check(checkOf('ID'))
       const { respond } = await scene.call(index)
@@ -449,7 +449,7 @@ describe('a check whose call hangs', () => {
   })
 
   it('is made again once the other transactions have had their turn', async () => {
-    await using scene = await withHeldCalls(poolOf(2))
+    await using scene = await withHeldCalls(poolOf(3))
     for (const id of ['hangs', 'runs', 'hangs', 'waits']) await scene.check(checkOf(id))
     for (const index of [1, 2]) (await scene.call(index)).respond('COMMIT_MESSAGE')
     await scene.call(3)

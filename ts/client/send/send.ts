@@ -58,6 +58,8 @@ const MAX_BULK_TRANSIT_MS = 40_000
  * broker.
  */
 const MIN_PROBE_MS = 1_000
+/** Hosted services limit the messages of each second. */
+const RATE_PERIOD_MS = 1_000
 /** A compressed send is overdue once it has waited for its key for this share of its timeout. */
 const OVERDUE_SHARE = 1 / 3
 
@@ -356,7 +358,7 @@ export class Send implements QueuedSend, AbortListener {
     if (this.#content.batch && error instanceof BrokerError && isListRefusal(error)) {
       this.#batcher.listSupport.noteRefusal(error, this.#content.bodyBytes)
     }
-    if (isFinal) this.endAttemptWith(error, outcome)
+    if (isFinal || this.#exceedsRate(response.code)) this.endAttemptWith(error, outcome)
     else if (hasCause(error, 'outOfSequence')) this.#onOutOfSequence(error)
     else this.#onRefused(error, outcome, list)
   }
@@ -451,6 +453,12 @@ export class Send implements QueuedSend, AbortListener {
     if (bulk === undefined) return false
     if (!isOverRate(error)) return hasCause(error, 'overloaded')
     return bulk.waitsForQuota && (bulk.outlastsShutdown || !this.#sender.isClosing)
+  }
+
+  /** A list with more messages than a host's rate allows is refused for ever, so `sendBatch()` has to split it. */
+  #exceedsRate(code: number): boolean {
+    const isOwnList = this.#content.batch && this.isBulk
+    return isOwnList && code === ResponseCode.FLOW_CONTROL && this.#deadline.totalMs > RATE_PERIOD_MS
   }
 
   /** A list may be refused for another of its messages, or for being a list. That uses up no retry. */

@@ -88,6 +88,8 @@ export interface SendBackContext {
   readonly report: ErrorReporter
 }
 
+type Sending = Pick<SendBackContext, 'instance' | 'config'>
+
 /**
  * Asks a message's broker to redeliver it to the group, and sends a copy if the broker refuses
  * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBack`). After `maxReconsumeTimes` it becomes a dead letter. Local
@@ -159,7 +161,8 @@ async function sendReference(
 ): Promise<void> {
   const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
-  const retry = { delayLevel, delayMs, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
+  const maxReconsumeTimes = limitToSend({ instance, config }, message)
+  const retry = { delayLevel, delayMs, maxReconsumeTimes, failure: failure && encodeFailure(failure) }
   const limits = idleTimeout(TIMEOUT_MS, signal)
   await once(message, (copyId, retryAge) =>
     instance.brokerApi.consumerSendMessageBack(
@@ -173,8 +176,10 @@ async function sendReference(
 }
 
 /** Undefined lets the broker apply the group's `retryMaxTimes`. */
-function ownLimit({ maxReconsumeTimes }: MemberConfig): number | undefined {
-  return maxReconsumeTimes < 0 ? undefined : maxReconsumeTimes
+function limitToSend({ instance, config }: Sending, { brokerName }: MessageExt): number | undefined {
+  if (config.maxReconsumeTimes >= 0) return config.maxReconsumeTimes
+  const broker = instance.features.latest(instance.routes.masterAddress(brokerName) ?? '')
+  return broker?.needsRetryLimit === true ? DEFAULT_MAX_RECONSUME_TIMES : undefined
 }
 
 function wireTopic({ namespace }: MemberConfig, message: MessageExt): string {
@@ -197,7 +202,7 @@ async function sendCopy(context: SendBackContext, message: MessageExt, retry: Re
   // A group that reads its own dead letters would copy this one forever.
   const isOwnLetter = wireTopic(config, message) === deadLetterTopicOf(config.consumerGroup)
   if (isOwnLetter && (await isLastAttempt(context, message, retry))) return
-  const copy = copyOf(config, message, retry)
+  const copy = copyOf(context, message, retry)
   await once(message, (copyId, retryAgeMs) =>
     instance.innerProducer.send(retryTopic, { ...copy, copyId, retryAgeMs }, { brokerName: message.brokerName })
   )
@@ -213,7 +218,7 @@ export async function sendLetterWithoutRoute(
   failure: MessageFailure
 ): Promise<void> {
   const { brokerName } = message
-  const copy = copyOf(config, message, { delayLevel: DEAD_LETTER, failure })
+  const copy = copyOf({ instance, config }, message, { delayLevel: DEAD_LETTER, failure })
   const template = {
     producerGroup: CLIENT_INNER_PRODUCER_GROUP,
     defaultTopic: DEFAULT_TOPIC,
@@ -229,17 +234,17 @@ export async function sendLetterWithoutRoute(
   if (code !== ResponseCode.SUCCESS) throw new BrokerError(code, remark, address, request.code, extFields)
 }
 
-function copyOf(config: MemberConfig, message: MessageExt, retry: Retry): InnerMessage {
+function copyOf(context: Sending, message: MessageExt, retry: Retry): InnerMessage {
   return {
     // Keeps the compression type, and the flag of a body that could not be decompressed.
     sysFlag: message.sysFlag & COMPRESSION_FLAGS,
     flag: message.flag,
     bornTimestampMs: message.bornTimestamp,
-    properties: propertiesOfCopy(message, wireTopic(config, message), retry),
+    properties: propertiesOfCopy(message, wireTopic(context.config, message), retry),
     body: message.body,
     reconsumeTimes: retriesUsed(message) + 1,
     // A limit that the message has already exceeded makes it a dead letter.
-    maxReconsumeTimes: retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config)
+    maxReconsumeTimes: retry.delayLevel < 0 ? retriesUsed(message) : limitToSend(context, message)
   }
 }
 

@@ -189,6 +189,14 @@ export class StartOffset {
     return pin > 0 && this.#startsAtTimestamp ? Math.min(pin, await this.#offsetAtTimestamp(mq)) : pin
   }
 
+  /** Stores the pins of those queues that have no offset as their offsets, because a pop knows no pins. */
+  async commitPins(queues: readonly MessageQueue[]): Promise<void> {
+    await mapPaced(queues, async mq => {
+      const pin = await this.#startAtPin(mq, false)
+      if (pin > 0 && !(await this.#offsets.has(mq))) await this.#offsets.begin?.(mq, pin)
+    })
+  }
+
   /** Resolves once those of a topic's queues that have no offset may be read from their beginning. */
   async awaitOtherPins(queues: readonly MessageQueue[]): Promise<void> {
     if (queues.length === 0 || this.#pinningLeftMs(queues[0]!) <= 0) return

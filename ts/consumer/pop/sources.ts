@@ -125,6 +125,7 @@ export class Sources {
       // since the subscription.
       if (isNew && startOffset.isStarting) return
       await (isNew ? startOffset.pin(queues) : startOffset.awaitOtherPins(queues))
+      if (!isNew) await startOffset.commitPins(queues)
       source.fromFirstOffset = true
     } catch (error) {
       // An ACL may allow only pops.

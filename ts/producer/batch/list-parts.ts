@@ -3,12 +3,13 @@ import { isListRefusal } from '../../client/send/list-support.js'
 import { partOf } from '../../client/send/response.js'
 import type { SendResult } from '../../client/send/result.js'
 import { FIRST_WINDOW_BYTES } from '../../client/send/window.js'
-import { SendError } from '../../errors.js'
+import { BrokerError, SendError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import { batchedBytesOf } from '../../message/batch.js'
 import { type Message, mustGoAlone, specialOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MessageConst } from '../../message/properties.js'
+import { ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { Sending } from '../send/sending.js'
@@ -73,7 +74,8 @@ export class ListParts<Body> {
 
   #splitOrThrow(messages: readonly Message[], error: unknown, { start, count, bytes }: Part): Promise<void> {
     const { bulk } = this.#args
-    const isTooLarge = isListRefusal(error)
+    const exceedsRate = error instanceof BrokerError && error.responseCode === ResponseCode.FLOW_CONTROL
+    const isTooLarge = exceedsRate || isListRefusal(error)
     if (count === 1 || bulk.mayHaveStoredFailed || !(isTooLarge || this.#mayRefuseLists(error))) throw error
     bulk.forget(error)
     this.#failure = undefined

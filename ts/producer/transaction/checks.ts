@@ -87,10 +87,9 @@ export class TransactionChecks {
     else this.#overdue.add(pending)
   }
 
-  /** Calls for a locked row all hang, so repeats leave the last worker to other transactions, unless there are only two. */
+  /** Calls for a locked row all hang, so a repeat starts only while most workers are idle. */
   #hasSpareWorker(): boolean {
-    const size = this.#limits.checkThreadPoolMinSize
-    return this.#running < (size > 2 ? size - 1 : size)
+    return 2 * this.#running < this.#limits.checkThreadPoolMinSize
   }
 
   #drop({ address }: TransactionCheck): void {
