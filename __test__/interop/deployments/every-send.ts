@@ -8,6 +8,8 @@ import { until } from '../../support/until.js'
 import { type Deployment, prepareTopic } from './messaging.js'
 
 const PER_KIND = 150
+/** A proxy drops responses while 64 KiB of them wait (`AbstractRemotingActivity.java#writeResponse`). */
+const PER_KIND_AT_PROXY = 20
 const PRODUCERS = 2
 
 interface Kind {
@@ -55,6 +57,7 @@ export function itDeliversEverySend(prefix: string, deployment: () => Deployment
     const types = ['NORMAL', 'FIFO', 'DELAY']
     const topics = await Promise.all(types.map(type => prepareTopic(at, `${prefix}Every${type}`, type)))
     const sent: MessageInit[] = []
+    const perKind = at.isProxy ? PER_KIND_AT_PROXY : PER_KIND
 
     const sendAll = async (instanceName: string): Promise<void> => {
       await using producer = await startProducer(at, { ...topics[0]!.sending, instanceName })
@@ -62,7 +65,7 @@ export function itDeliversEverySend(prefix: string, deployment: () => Deployment
       // The second round finds the producer warm.
       for (const round of [1, 2]) {
         const sends = kinds.map(([name, { type = 'NORMAL', fields, send = concurrently }]) => {
-          const messages = numbered(`${instanceName}-${round}-${name}-`, PER_KIND).map((id, index): MessageInit => {
+          const messages = numbered(`${instanceName}-${round}-${name}-`, perKind).map((id, index): MessageInit => {
             const own = fields?.(index)
             const { topic } = topics[types.indexOf(type)]!
             return {
