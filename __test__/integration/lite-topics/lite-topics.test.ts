@@ -180,7 +180,9 @@ describe('lite topics', () => {
     const readers = numbers(1_000).map(liteTopic => take(1, { ...t.at, liteTopic, rpcHook }))
     await t.producer.sendBatch(numbers(1_000).map(body => ({ topic: t.at.topic, liteTopic: body, body })))
     assert.deepEqual(bodies((await Promise.all(readers)).flat()), numbers(1_000))
-    assert.deepEqual([...new Set(codes)], [105, 21040])
+    // One request asks for the broker's version, because one of 4.x would never respond to a read.
+    assert.deepEqual([...new Set(codes)], [105, 35, 21040])
+    assert.equal(codes.filter(code => code === 35).length, 1)
     assert.ok(codes.filter(code => code === 105).length < 20)
   })
 

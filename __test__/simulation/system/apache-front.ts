@@ -55,13 +55,16 @@ export class ApacheFront {
 
   intercept({ up, down }: Connection): void {
     const [toBroker, toClient] = [up.onBytes, down.onBytes]
+    // The simulation's admin sends no message and no heartbeat, and has to go on creating topics with attributes.
+    let isOfClient = false
     down.onBytes = frameReader((frame, bytes) => {
-      if (this.isOld) return toClient(encodeWithout({ ...frame, version: V4_8_0 }, FEATURE_FIELDS))
+      if (this.isOld && isOfClient) return toClient(encodeWithout({ ...frame, version: V4_8_0 }, FEATURE_FIELDS))
       toClient(hasAny(frame, FEATURE_FIELDS) ? encodeWithout(frame, FEATURE_FIELDS) : bytes)
     })
     up.onBytes = frameReader((frame, bytes) => {
       // Apache's broker drops this greeting. Ours may agree in it to compression, which would hide the frames.
       if ('dialedHost' in frame.extFields) return
+      isOfClient ||= frame.code === RequestCode.HEART_BEAT || SEND_CODES.has(frame.code)
       if (hasAny(frame, CONSUMER_FIELDS)) return toBroker(encodeWithout(frame, CONSUMER_FIELDS))
       if (!SEND_CODES.has(frame.code)) return toBroker(bytes)
       // Apache's broker serves each send on any of its threads, so a later one may be stored first.

@@ -56,3 +56,6 @@ pub fn check_queues(topic: &str, count: i32) -> Result<(), Refusal> {
         |_| Refusal::new(response_code::INVALID_PARAMETER, "a topic cannot have a negative number of queues");
     check(usize::try_from(count).map_err(negative)?, MAX_QUEUES_PER_TOPIC, format_args!("queues of topic {topic}"))
 }
+
+/// The smallest file of the timer log, which is useful only in tests.
+pub(crate) const MIN_TIMER_FILE_BYTES: u64 = 1024;

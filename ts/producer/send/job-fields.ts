@@ -57,11 +57,11 @@ export class JobFields {
     return admitted
   }
 
-  /** Reports a list with the hosts' property for a delay. It is not refused, because Apache's broker ignores that. */
+  /** Reports a list with the hosts' property for a delay. Apache's broker ignores that, and ours decides by the topic. */
   checkStartTimes(messages: readonly Message[]): void {
     const name = MessageConst.START_DELIVER_TIME
     const delayed = messages.find(message => specialOf(message, name) !== undefined)
-    if (delayed === undefined) return
+    if (delayed === undefined || this.#context.sender.hasOnlyOwnBrokers(delayed.topic)) return
     const text = `no broker delays a message with ${name} in the list of send(): use sendBatch(), which sends it singly`
     this.#report(delayed.topic, name, text)
   }

@@ -7,8 +7,7 @@ use rocketmq_store::StoreConfig;
 
 use super::value::{Number, Value, percent, signed};
 use super::{BrokerConfig, BrokerRole};
-use crate::limits::MAX_QUEUES_PER_TOPIC;
-use crate::services::timer::MIN_FILE_BYTES as MIN_TIMER_FILE_BYTES;
+use crate::limits::{MAX_QUEUES_PER_TOPIC, MIN_TIMER_FILE_BYTES};
 
 /// A setting.
 pub(crate) struct Setting {

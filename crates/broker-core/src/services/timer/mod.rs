@@ -42,8 +42,6 @@ use wheel::Wheel;
 pub(crate) const FILE: &str = "config/timercheck";
 /// How long retention waits for a busy service before it leaves a file for its next round.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
-/// Smallest file of the log; useful only in tests.
-pub(crate) const MIN_FILE_BYTES: u64 = 1024;
 /// How often the checkpoint is written while messages arrive (`timerFlushIntervalMs`).
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// A round ends after this many batches, so that a backlog delays neither a stop nor the checkpoint.
@@ -112,7 +110,7 @@ impl Timers {
             "mappedFileSizeTimerLog",
             file_bytes,
             invalid_value::Unit::Bytes,
-            MIN_FILE_BYTES..=u64::MAX,
+            crate::limits::MIN_TIMER_FILE_BYTES..=u64::MAX,
         )?;
         let failed = |path: PathBuf| move |source| BrokerError::ConfigFile { path, source };
         let checkpoint_file = CheckpointFile { fs: Arc::clone(fs), path: root.join(FILE) };
