@@ -16,6 +16,7 @@ import {
   TimeoutError,
   hasCause
 } from '../../ts/errors.js'
+import { invariants } from '../../ts/invariants.js'
 import { ResponseCode } from '../../ts/remoting/request-code.js'
 
 /** A predicate, or a pattern for the text `<class of the error>: <operation>: <message>`. */
@@ -95,6 +96,7 @@ export const DELIVERY_LIMIT = /^DeliveryLimitError: /
 /** Benchmarks and child programs use the same helpers, and have no test to fail. */
 const isTest = process.argv[1]?.endsWith('.test.js') === true
 const warn = warningReporter()
+if (isTest) invariants.isStrict = true
 const allowedInFile = [LATE_RESPONSE]
 
 /** Allows these errors for all clients of the test file, including those of helpers. Call it at the top level. */

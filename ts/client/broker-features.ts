@@ -50,6 +50,8 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
 
 /** The features of each connected broker. They come with its first heartbeat, and end with its connection. */
 export class BrokerFeatures {
+  /** Grows with each change. */
+  version = 0
   readonly #remoting: Remoting
   readonly #clientId: string
   readonly #onFirst: (address: string, features: Features) => void
@@ -78,6 +80,7 @@ export class BrokerFeatures {
   note(address: string, features: Features): void {
     const known = this.#known.get(address)
     this.#known.set(address, { ...features, isOwn: features.isOwn ?? known?.isOwn })
+    this.version++
     if (known === undefined) this.#onFirst(address, features)
   }
 
@@ -86,6 +89,7 @@ export class BrokerFeatures {
     const known = this.#known.get(address)
     if (known !== undefined) this.#former.set(address, known)
     this.#known.delete(address)
+    this.version++
   }
 
   /**
@@ -111,8 +115,9 @@ export class BrokerFeatures {
       this.note(address, featuresIn(await this.#remoting.invoke(address, heartbeat, options)))
       return
     }
-    // Only sends to lite topics need this, because Apache's broker logs an error for it.
+    // Only transactions for lite topics need this, because Apache's broker logs an error for it.
     const { code } = await this.#remoting.invoke(address, { code: RequestCode.GET_BROKER_READINESS }, options)
     this.#known.set(address, { ...known, isOwn: code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED })
+    this.version++
   }
 }

@@ -8,11 +8,11 @@ import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
 import { RETRY_RESPONSE_CODES } from './retry-rule.js'
 import { BackPressure } from './send/back-pressure.js'
-import { UNUSED_ID, contentOfEntry } from './send/content.js'
+import { type SendContent, UNUSED_ID, contentOfEntry } from './send/content.js'
 import { PriorityTopics } from './send/priority-topics.js'
 import { PublishTable } from './send/publish-table.js'
 import { Sender } from './send/sender.js'
-import type { SendContent, SendPlan, SendSettings } from './send/types.js'
+import type { SendPlan, SendSettings } from './send/types.js'
 
 /** The inner producer's group (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
 export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
@@ -154,13 +154,12 @@ function contentOf(topic: string, message: InnerMessage): SendContent {
   const given = contentOfEntry({ ...message, topic, once: false, compress: false }, UNUSED_ID, false)
   // A failed message keeps the properties of its original, but they decide nothing about its queue.
   const unplaced = { timer: false, liteTopic: undefined, orderingKey: undefined, priority: undefined }
-  const content = holdsFailedMessages(topic) ? { ...given, ...unplaced } : given
+  const content = holdsFailedMessages(topic) ? given.with(unplaced) : given
   if (content.bodyBytes < COMPRESS_FROM_BYTES || !isReadable(content)) return content
   // A received body was decompressed, and may fit the broker's `maxMessageSize` only if it is compressed again.
   const type = COMPRESSION_TYPE_FLAGS[compressionTypeOf(content.sysFlag)]
-  return {
-    ...content,
+  return content.with({
     compress: true,
     sysFlag: (content.sysFlag & ~COMPRESSION_FLAGS) | MessageSysFlag.COMPRESSED | type
-  }
+  })
 }

@@ -16,7 +16,7 @@ export interface FoundBroker {
  * any time after it has unsubscribed from its topic.
  */
 export class RouteTable {
-  /** Rises whenever a route is new or has changed, or a broker is in use again. */
+  /** Rises whenever a route or an address of a broker in use comes, changes or goes. */
   version = 0
   readonly #routes = new Map<string, TopicRouteData>()
   readonly #brokerAddrs = new Map<string, ReadonlyMap<number, string>>()
@@ -68,6 +68,7 @@ export class RouteTable {
       for (const { brokerName } of route.brokerDatas) if (!used.has(brokerName)) this.#brokerAddrs.delete(brokerName)
       this.putUnused(topic, route)
     }
+    this.version++
   }
 
   /** Whether a broker is in a route that is in use. */
@@ -140,6 +141,7 @@ export class RouteTable {
       const kept = new Map([...addresses].filter(([, address]) => online.has(address)))
       if (kept.size === 0) this.#brokerAddrs.delete(brokerName)
       else if (kept.size < addresses.size) this.#brokerAddrs.set(brokerName, kept)
+      if (kept.size < addresses.size) this.version++
     }
   }
 }

@@ -93,14 +93,14 @@ const KEEP_BYTES = 1024 * 1024
 let sharedEncoder: BatchEncoder | undefined
 
 /** The encoder that all batches share, since each is encoded synchronously. */
-export function emptyEncoder(): BatchEncoder {
+function emptyEncoder(): BatchEncoder {
   sharedEncoder ??= new BatchEncoder()
   sharedEncoder.reset()
   return sharedEncoder
 }
 
 /** Appends the messages of a batch to a reused buffer. */
-export class BatchEncoder {
+class BatchEncoder {
   #buffer = Buffer.allocUnsafeSlow(SLAB_BYTES)
   #view = new DataView(this.#buffer.buffer)
   /** Where the batch begins. */
@@ -119,11 +119,6 @@ export class BatchEncoder {
     if (this.#buffer.length > KEEP_BYTES) this.#replace(SLAB_BYTES)
   }
 
-  /** What was written, until the next `reset()`. */
-  written(): Buffer {
-    return this.#buffer.subarray(this.#start, this.#end)
-  }
-
   /** Returns what was written without copying; the next batch starts after it. The result retains the whole buffer. */
   take(): Buffer {
     const taken = this.#buffer.subarray(this.#start, this.#end)
@@ -136,17 +131,6 @@ export class BatchEncoder {
     this.reserve(FIXED_BYTES + bodyBytes + properties.bytesAtMost)
     const bodyEnd = writeBody(this.#buffer, this.#end + BODY_OFFSET, rawBodyOf(message), bodyBytes)
     this.#finish(message.flag, bodyBytes, properties.writeTo(this.#buffer, this.#view, bodyEnd + 2))
-  }
-
-  /** @param payload a body of `bodyBytes`, and then its encoded properties */
-  appendEncoded(flag: number, payload: Uint8Array, bodyBytes: number, addedProperties: Uint8Array): void {
-    this.reserve(FIXED_BYTES + payload.length + addedProperties.length)
-    const bodyStart = this.#end + BODY_OFFSET
-    const bodyEnd = bodyStart + bodyBytes
-    this.#buffer.set(payload, bodyStart)
-    this.#buffer.copyWithin(bodyEnd + 2, bodyEnd, bodyStart + payload.length)
-    this.#buffer.set(addedProperties, bodyStart + payload.length + 2)
-    this.#finish(flag, bodyBytes, payload.length - bodyBytes + addedProperties.length)
   }
 
   /** Writes the fixed fields around a body and its properties. */

@@ -149,6 +149,8 @@ export let rawBodyOf: (message: Message) => Buffer | string
 export let entriesOf: (message: Message) => readonly string[]
 /** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
 export let specialOf: (message: Message, name: SpecialName) => string | undefined
+/** Whether any of its properties may have a meaning in RocketMQ. */
+export let hasSpecial: (message: Message) => boolean
 /** Whether it has a property that a server may act on, and might overlook in a list. */
 export let mustGoAlone: (message: Message) => boolean
 /** The fields of a message's init object that may be the application's own: `priority`, and those with {@link adviceFor}. */
@@ -570,6 +572,7 @@ export class Message {
       return message.#entries
     }
     specialOf = (message, name) => message.#special(name)
+    hasSpecial = message => message.#hasSpecial
     mustGoAlone = message => message.#hasSpecial && message.#entries.some(losesMeaningInList)
     jobFieldsOf = message => message.#jobFields
     withoutPriorityField = message => {

@@ -455,7 +455,7 @@ export class Producer<Body = MessageBody> {
   ): GivenTopic<Topic, MessageWritable<Body>, TopicWritable<Topic>>
   asWritable(options: WritableOptions<string | TopicDefinition> = {}): MessageWritable<Body> {
     return new MessageWritable<Body>(
-      (message, limits) => this.send(message, limits),
+      (message, bulk, listener) => this.#running().sendChunk(message, bulk, listener),
       this.#config.serializer,
       options,
       this.#config.logger
@@ -626,5 +626,6 @@ export class Producer<Body = MessageBody> {
     context.sender.droppedOneways.flush()
     const trace = await this.#trace
     await trace?.shutdown(signal)
+    if (instance.ended) context.sender.checkClosed()
   }
 }

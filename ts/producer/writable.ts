@@ -1,6 +1,8 @@
 import { Writable } from 'node:stream'
 import { Bulk } from '../client/send/bulk.js'
 import { noteMayBeStored } from '../client/send/outcome.js'
+import type { SendResult } from '../client/send/result.js'
+import type { ResultListener } from '../client/send/types.js'
 import { warnOfMistake } from '../diagnostics.js'
 import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, quoted } from '../errors.js'
 import { Message, bodyBytesOf, isMessageField } from '../message/message.js'
@@ -10,12 +12,10 @@ import type { AnyTopic, TopicChunk, TopicDefinition } from '../message/typed-top
 import { isDefinition, nameOf, optionalTopic } from '../message/typed-topic.js'
 import { custom, int, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
+import { SOON } from '../timers.js'
 import type { ProducerConfig } from './options.js'
-import { inBulk } from './send/arguments.js'
-import { readMessage, withOwnBody } from './send/content.js'
+import { readMessage } from './send/content.js'
 import { StreamPositions } from './stream-positions.js'
-import type { SendOptions } from './types.js'
-import type { SendResult } from '../client/send/result.js'
 
 /** The default `maxInFlightMessages` is enough for a round trip of this length, and grows with a longer one. */
 const NEAR_MS = 25
@@ -57,6 +57,9 @@ export type WritableOptions<Topic extends string | TopicDefinition = string> = O
 export type WritableChunk<Body = MessageBody> =
   Message | (Omit<MessageInit<Body>, 'topic'> & { topic?: string | undefined }) | Body
 
+/** Sends a message, which may change once this has returned. @throws RocketMQError for a mistake */
+type SendChunk = (message: Message, bulk: Bulk, listener: ResultListener<SendResult>) => void
+
 type WriteCallback = (error: Error | null | undefined) => void
 
 /**
@@ -80,27 +83,25 @@ export interface TopicWritable<Topic extends AnyTopic> extends MessageWritable<u
  * messages may still be in flight. Resume from {@link acknowledgedUpTo}. The rate of a quota only slows the stream down.
  */
 export class MessageWritable<Body = MessageBody> extends Writable {
-  readonly #send: (message: Message, options?: SendOptions) => Promise<SendResult>
+  readonly #send: SendChunk
   readonly #serializer: Serializer<unknown> | undefined
   readonly #options: OptionsOf<typeof WRITABLE_OPTIONS>
   readonly #hasDefaultLimit: boolean
   readonly #bulk = new Bulk({ outlastsShutdown: false })
-  readonly #sendOptions = inBulk(this.#bulk)
   readonly #logger: ProducerConfig['logger']
   #hasWarned = false
   readonly #positions = new StreamPositions()
   #bytes = 0
-  /** Callbacks that complete a write blocked by back-pressure, and the stream's final flush. */
+  /** They complete a write that is blocked, and the final flush. Promises give those the async context of their calls. */
   #resume: (() => void) | undefined
   #finish: (() => void) | undefined
 
   /**
-   * @param send sends a message
    * @param serializer the producer's serializer, if it has one
    * @throws ConfigError if an option is unknown or invalid
    */
   constructor(
-    send: (message: Message, options?: SendOptions) => Promise<SendResult>,
+    send: SendChunk,
     serializer: Serializer<unknown> | undefined,
     given: WritableOptions<string | TopicDefinition>,
     logger?: ProducerConfig['logger']
@@ -141,17 +142,20 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     const bytes = bodyBytesOf(message)
     this.#bytes += bytes
     const { topic } = message
-    this.#send(message, this.#sendOptions).then(
-      () => this.#onAcknowledged(position, bytes),
-      (error: unknown) => this.destroy(this.#failure(chunk, topic, error, this.#positions.toRepeat - 1))
-    )
-    if (this.#hasRoom) callback()
-    else this.#resume = callback
+    const notify = (error: unknown): void =>
+      error === undefined ? this.#onAcknowledged(position, bytes) : this.#onFailed(chunk, topic, error)
+    try {
+      this.#send(message, this.#bulk, { notify })
+    } catch (error) {
+      this.#bulk.fail(asRocketMQError(error))
+      notify(error)
+    }
+    this.#complete(callback)
   }
 
-  override _final(callback: () => void): void {
-    if (this.#positions.open === 0) callback()
-    else this.#finish = callback
+  override _final(finish: () => void): void {
+    if (this.#positions.open === 0) finish()
+    else void new Promise<void>(resolve => (this.#finish = resolve)).then(finish)
   }
 
   override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
@@ -160,7 +164,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   }
 
   get #hasRoom(): boolean {
-    // The rejection that destroys the stream comes later.
+    // The stream is destroyed a little later.
     if (this.#bulk.failure !== undefined) return false
     return (
       this.#positions.open < this.#maxMessages && this.#bytes < this.#options.maxInFlightBytes && this.#bulk.hasRoom
@@ -179,6 +183,17 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     return failure
   }
 
+  /** Completes a write once there is room for the next. */
+  #complete(write: () => void): void {
+    if (this.#hasRoom) return write()
+    void new Promise<void>(resolve => (this.#resume = resolve)).then(() => this.destroyed || this.#complete(write))
+  }
+
+  /** The other outcomes of the same response count first. */
+  #onFailed(chunk: WritableChunk<Body>, topic: string, error: unknown): void {
+    void SOON.then(() => this.destroy(this.#failure(chunk, topic, error, this.#positions.toRepeat - 1)))
+  }
+
   #onAcknowledged(position: number, bytes: number): void {
     this.#positions.acknowledge(position)
     this.#bytes -= bytes
@@ -193,10 +208,9 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     resume()
   }
 
-  /** The message of a chunk, with bytes of its own: it may be sent long after the write's callback. */
   #messageOf(chunk: WritableChunk<Body>): Message {
     const { chunks } = this.#options
-    if (chunk instanceof Message && chunks !== 'values') return withOwnBody(chunk.clone())
+    if (chunk instanceof Message && chunks !== 'values') return chunk
     const isMessage = chunks !== 'values' && hasBody(chunk)
     if (chunks === 'messages' && !isMessage) {
       throw new InvalidArgumentError("the chunk has no body, but the stream has the option chunks: 'messages'")
@@ -207,11 +221,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
       throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
     if (isMessage && chunks === undefined && init.topic === undefined) this.#warnOfDroppedFields(init, topic)
     // `readMessage()` handles a definition.
-    const message = readMessage(
-      (init.topic === topic ? init : { ...init, topic }) as MessageInit<Body>,
-      this.#serializer
-    )
-    return withOwnBody(message)
+    return readMessage((init.topic === topic ? init : { ...init, topic }) as MessageInit<Body>, this.#serializer)
   }
 
   /** With a serializer, an object with a field `body` may be meant as a value. */

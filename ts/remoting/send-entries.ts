@@ -4,7 +4,6 @@
  *
  * @packageDocumentation
  */
-import type { BatchEncoder } from '../message/batch.js'
 import { RepeatedText } from '../message/repeated-text.js'
 import { writeBody } from '../message/sent-properties.js'
 import type { SendFields } from './types.js'
@@ -21,18 +20,33 @@ const topicText = new RepeatedText()
 /** Memory that entries are written to. */
 export class EntryBuffer {
   readonly bytes: Buffer
-  readonly #view: DataView
+  readonly view: DataView
 
   constructor(capacity: number) {
     this.bytes = Buffer.allocUnsafeSlow(capacity)
-    this.#view = new DataView(this.bytes.buffer)
+    this.view = new DataView(this.bytes.buffer)
   }
 
   /** Writes an entry, for which {@link entryBytesAtMost} must be free. Returns where it ends. */
   write(start: number, topic: string, queueId: number, fields: SendFields, series: number): number {
-    const { bytes } = this
-    const { bodyBytes, properties, bornTimestampMs } = fields
-    const view = this.#view
+    const bodyStart = this.#writeHead(start, topic, queueId, fields, series)
+    return this.#writeTail(start, writeBody(this.bytes, bodyStart, fields.body, fields.bodyBytes), fields.properties)
+  }
+
+  /** As {@link write} at 0, around a body that is already at {@link bodyStartOf}. */
+  writeAround(topic: string, queueId: number, fields: SendFields, series: number): number {
+    const bodyStart = bodyStartOf(topic)
+    // The topic is written in words, which may reach into the body.
+    const firstWord = this.view.getInt32(bodyStart)
+    this.#writeHead(0, topic, queueId, fields, series)
+    this.view.setInt32(bodyStart, firstWord)
+    return this.#writeTail(0, bodyStart + fields.bodyBytes, fields.properties)
+  }
+
+  /** Returns where the body begins. */
+  #writeHead(start: number, topic: string, queueId: number, fields: SendFields, series: number): number {
+    const { bytes, view } = this
+    const { bodyBytes, bornTimestampMs } = fields
     view.setInt32(start + 4, queueId)
     view.setInt32(start + 8, fields.sysFlag)
     view.setInt32(start + 12, fields.flag)
@@ -46,7 +60,12 @@ export class EntryBuffer {
       (fields.compress ? KIND_COMPRESS : 0)
     const bodyStart = topicText.write(bytes, view, start + FIXED_BYTES, topic)
     bytes[start + 33] = bodyStart - start - FIXED_BYTES
-    let end = writeBody(bytes, bodyStart, fields.body, bodyBytes)
+    return bodyStart
+  }
+
+  #writeTail(start: number, bodyEnd: number, properties: SendFields['properties']): number {
+    const { bytes, view } = this
+    let end = bodyEnd
     end += typeof properties === 'string' ? bytes.write(properties, end, 'utf8') : properties.writeTo(bytes, view, end)
     view.setUint32(start, end - start)
     return end
@@ -54,25 +73,18 @@ export class EntryBuffer {
 
   /** The size of the entry that begins at `start`. */
   entryBytes(start: number): number {
-    return this.#view.getUint32(start)
-  }
-
-  /** The bytes of its body and its properties. */
-  payloadBytes(start: number): number {
-    return this.entryBytes(start) - FIXED_BYTES - this.bytes[start + 33]!
-  }
-
-  /** Appends the message of an entry to a list in Apache's form, with further encoded properties. */
-  appendTo(list: BatchEncoder, start: number, addedProperties: Uint8Array): void {
-    const view = this.#view
-    const payload = new Uint8Array(view.buffer, start + FIXED_BYTES + this.bytes[start + 33]!, this.payloadBytes(start))
-    list.appendEncoded(view.getInt32(start + 12), payload, view.getUint32(start + 28), addedProperties)
+    return this.view.getUint32(start)
   }
 
   /** Copies the entry that begins at `start`, and returns its size. */
   copyTo(target: Buffer, at: number, start: number): number {
     return this.bytes.copy(target, at, start, start + this.entryBytes(start))
   }
+}
+
+/** Where the body begins in an entry for this topic. */
+export function bodyStartOf(topic: string): number {
+  return FIXED_BYTES + topic.length
 }
 
 /** UTF-8 needs at most three bytes for a UTF-16 unit. A topic is ASCII, and its last word may take three bytes more. */

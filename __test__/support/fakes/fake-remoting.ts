@@ -22,8 +22,12 @@ import { compressBody } from '../../../ts/message/compression.js'
 import { COMPRESSION_FLAGS, compressionTypeOf } from '../../../ts/message/sys-flag.js'
 import { type Entry, readEntry } from '../../../ts/remoting/send-entries.js'
 import { CLIENT_INNER_PRODUCER_GROUP } from '../../../ts/client/inner-producer.js'
-import type { RocketMQError } from '../../../ts/errors.js'
+import { EntryBatch } from '../../../ts/client/send/entry-batch.js'
+import { ClientStateError, type RocketMQError } from '../../../ts/errors.js'
+import { invariants } from '../../../ts/invariants.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+
+invariants.isStrict = true
 
 /** What a fake peer answers; an Error is a failure of the transport. */
 export type FakeAnswer = Partial<RemotingCommand> | Error
@@ -119,6 +123,8 @@ export class FakeRemoting implements Remoting {
   readonly #templates: SendTemplateFields[] = []
   readonly #levels: number[] = []
   readonly #sends: FakeSend[] = []
+  /** Of all sends, also of those that a test has removed from `sends`. */
+  readonly #outcomes: [RequestWaiter, FakeOutcome][] = []
   readonly #onewaySends: Omit<FakeSend, 'timeoutMs' | 'pending'>[] = []
   readonly #collecting = new Set<Flushable>()
 
@@ -158,7 +164,7 @@ export class FakeRemoting implements Remoting {
     const sends = this.#read(address, template, entries)
     this.batches.push({ count: sends.length, mayShare, waiter })
     for (const [entry, send] of sends.entries())
-      this.#record({ ...send, timeoutMs, pending: outcomeOf(waiter, entry, send.fields.body.length) })
+      this.#record(waiter, { ...send, timeoutMs, pending: outcomeOf(waiter, entry, send.fields.body.length) })
     return 0
   }
 
@@ -176,7 +182,7 @@ export class FakeRemoting implements Remoting {
     this.#flush()
     const pending = outcomeOf(waiter, ALL_ENTRIES)
     if (request.extFields!['a'] !== CLIENT_INNER_PRODUCER_GROUP) {
-      this.#record({ address, ...partsOf(request), timeoutMs, pending })
+      this.#record(waiter, { address, ...partsOf(request), timeoutMs, pending })
       return 0
     }
     const stored = { msgId: 'ID', queueId: '0', queueOffset: '0' }
@@ -194,8 +200,9 @@ export class FakeRemoting implements Remoting {
     }
   }
 
-  #record(send: FakeSend): void {
+  #record(waiter: RequestWaiter, send: FakeSend): void {
     this.#sends.push(send)
+    this.#outcomes.push([waiter, send.pending])
     queueMicrotask(() => this.onSend(send))
   }
 
@@ -280,6 +287,10 @@ export class FakeRemoting implements Remoting {
 
   async close(): Promise<void> {
     this.closed = true
+    for (const [waiter, { onFailed }] of this.#outcomes.splice(0)) {
+      // A test may have responded to a whole batch at once.
+      if (!(waiter instanceof EntryBatch && waiter.isEnded)) onFailed(new ClientStateError('the client is closed'))
+    }
   }
 
   /** Offsets that were stored (UPDATE_CONSUMER_OFFSET): those without an answer, then those with one. */

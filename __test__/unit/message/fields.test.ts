@@ -85,7 +85,7 @@ describe('what an object has besides the fields of a message', () => {
 
   it('does not keep a received message from being written to a stream', () => {
     const sent: Message[] = []
-    const stream = new MessageWritable(message => new Promise(() => sent.push(message)), undefined, {})
+    const stream = new MessageWritable(message => void sent.push(message), undefined, {})
     const received = new MessageExt(recordsAt([5]), 0, FROM_STORE)
     stream.write(received)
     assert.deepEqual([sent[0]!.topic, sent[0]!.body], [received.topic, received.body])

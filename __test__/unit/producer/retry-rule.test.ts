@@ -8,11 +8,9 @@ import { type Decision, type Situation, decide, kindOf } from '../../../ts/clien
 import { BrokerError, BusyError, ConnectionError, ProtocolError, TimeoutError } from '../../../ts/errors.js'
 import { repositoryRoot } from '../../support/repository.js'
 
-/** Its retries are used up, which only some rows care about. */
 const USUAL: Situation = {
   kind: 'temporary',
   mayDuplicate: false,
-  mayReorder: false,
   needsPause: false,
   leftMs: 3_000,
   retries: 2,
@@ -23,101 +21,94 @@ const USUAL: Situation = {
   mayWait: true
 }
 
-const TABLE: [failure: string, consequence: string, Partial<Record<Decision, Partial<Situation>[]>>][] = [
-  [
-    "The send's [timeout](#timeouts) has passed, it is a one-way send, or its stream was destroyed",
-    'fails',
-    { fail: [{ leftMs: 0 }, { isUnobserved: true, kind: 'unreachable' }] }
+/** By the first column, situations in which that row is the first that matches. */
+const SITUATIONS: Record<string, Partial<Situation>[]> = {
+  "The send's [timeout](#timeouts) has passed, it is a one-way send, or its stream was destroyed": [
+    { leftMs: 0 },
+    { isUnobserved: true, kind: 'unreachable' }
   ],
-  [
-    'A retry would be stored behind a later message with the same key',
-    'fails',
-    { fail: [{ mayReorder: true, retriesUsed: 0 }] }
+  "The broker has refused the message because of a quota's rate limit": [],
+  "The refusal is permanent, or the send's fixed queue no longer exists": [
+    { kind: 'permanent' },
+    { kind: 'noQueue', hasQueue: true }
   ],
-  [
-    "The broker has refused the message because of a quota's rate limit",
-    'follows [the rules of quotas](../operate/quotas.md)',
-    {
-      repeat: [{ kind: 'overRate' }, { kind: 'overRate', isPaced: true, hasQueue: true, retries: 0 }],
-      fail: [
-        { kind: 'overRate', hasQueue: true },
-        { kind: 'overRate', leftMs: 2_000 },
-        { kind: 'overRate', retries: 0 }
-      ]
-    }
+  'The message may be stored, and the next broker would not recognize a retry as the same message': [
+    { mayDuplicate: true },
+    { mayDuplicate: true, hasQueue: true },
+    { mayDuplicate: true, kind: 'unreachable' }
   ],
-  [
-    "The refusal is permanent, or the send's fixed queue no longer exists",
-    'fails',
-    {
-      fail: [
-        { kind: 'permanent', retriesUsed: 0 },
-        { kind: 'noQueue', hasQueue: true }
-      ],
-      repeat: [{ kind: 'noQueue' }]
-    }
+  'The refusal concerns this broker, and is likely to last': [{ kind: 'ofBroker' }],
+  'The producer is shutting down, and the next broker has failed this send already': [
+    { kind: 'unreachable', needsPause: true, mayWait: false },
+    { needsPause: true, mayWait: false }
   ],
-  [
-    'The message may be stored, and the next broker would not recognize a retry as the same message',
-    'uses a retry, or fails if none is left',
-    {
-      retry: [
-        { mayDuplicate: true, retriesUsed: 1 },
-        { mayDuplicate: true, retriesUsed: 1, hasQueue: true }
-      ],
-      fail: [{ mayDuplicate: true }, { mayDuplicate: true, kind: 'unreachable' }]
-    }
+  'The request reached no broker, or a busy broker has refused a part of a stream or list': [
+    { kind: 'unreachable' },
+    { kind: 'unreachable', needsPause: true },
+    { isPaced: true, needsPause: true }
   ],
-  [
-    'The refusal concerns this broker, and is likely to last',
-    'uses a retry, or fails if none is left',
-    {
-      retry: [{ kind: 'ofBroker', retriesUsed: 1 }],
-      fail: [{ kind: 'ofBroker' }]
-    }
-  ],
-  [
-    'The request reached no broker, or a busy broker has refused a part of a stream or list',
-    'is repeated until its timeout',
-    {
-      repeat: [{ kind: 'unreachable', retries: 0 }],
-      wait: [
-        { kind: 'unreachable', retries: 0, needsPause: true },
-        { isPaced: true, retries: 0, needsPause: true }
-      ],
-      fail: [{ kind: 'unreachable', needsPause: true, mayWait: false }]
-    }
-  ],
-  [
-    'The attempt had any other failure, which is temporary',
-    'is repeated until its timeout, unless the number of retries is 0',
-    {
-      repeat: [{}, { hasQueue: true }, { mayWait: false }],
-      wait: [{ needsPause: true }],
-      fail: [{ retries: 0 }]
-    }
+  'The attempt had any other failure, which is temporary': [
+    {},
+    { hasQueue: true },
+    { mayWait: false },
+    { kind: 'noQueue' },
+    { needsPause: true }
   ]
+}
+
+/** What the second column means. */
+const MEANINGS: Record<string, (situation: Situation) => Decision> = {
+  fails: () => 'fail',
+  'uses a retry, or fails if none is left': ({ retries, retriesUsed }) => (retriesUsed < retries ? 'retry' : 'fail'),
+  'is repeated until its timeout': repeated,
+  'is repeated until its timeout, unless the number of retries is 0': situation =>
+    situation.retries === 0 ? 'fail' : repeated(situation)
+}
+
+function repeated({ needsPause }: Situation): Decision {
+  return needsPause ? 'wait' : 'repeat'
+}
+
+const whenOverRate = (changes: Partial<Situation>) => decide({ ...USUAL, kind: 'overRate', ...changes })
+
+const RETRIES = [
+  { retries: 2, retriesUsed: 1 },
+  { retries: 2, retriesUsed: 2 },
+  { retries: 0, retriesUsed: 0 }
 ]
+
+const page = readFileSync(join(repositoryRoot(), 'docs/reference/producer-reference.md'), 'utf8')
+const section = page.slice(page.indexOf('## Retries'), page.indexOf('## Timeouts'))
+const rows = [...section.matchAll(/^\| (.+?) +\| (.+?) +\|$/gm)].slice(2).map(row => [row[1]!, row[2]!] as const)
 
 const refusal = (code: number, remark = 'no') => new BrokerError(code, remark, 'a:1', 310)
 
 describe('the retry rule', () => {
-  for (const [failure, consequence, decisions] of TABLE) {
+  it('has situations for every row of the manual', () => {
+    assert.deepEqual(
+      rows.map(([failure]) => failure),
+      Object.keys(SITUATIONS)
+    )
+  })
+
+  for (const [failure, consequence] of rows.filter(([, text]) => !text.includes('quotas'))) {
     it(`${failure}: the send ${consequence}`, () => {
-      for (const [decision, situations] of Object.entries(decisions)) {
-        for (const each of situations) assert.equal(decide({ ...USUAL, ...each }), decision, JSON.stringify(each))
+      for (const each of SITUATIONS[failure]!.flatMap(changes =>
+        RETRIES.map(retries => ({ ...changes, ...retries }))
+      )) {
+        const situation = { ...USUAL, ...each }
+        assert.equal(decide(situation), MEANINGS[consequence]!(situation), JSON.stringify(each))
       }
     })
   }
 
-  it('has the same table in the manual', () => {
-    const page = readFileSync(join(repositoryRoot(), 'docs/reference/producer-reference.md'), 'utf8')
-    const section = page.slice(page.indexOf('## Retries'), page.indexOf('## Timeouts'))
-    const rows = [...section.matchAll(/^\| (.+?) +\| (.+?) +\|$/gm)].slice(2).map(row => row.slice(1))
-    assert.deepEqual(
-      rows,
-      TABLE.map(row => row.slice(0, 2))
-    )
+  it('repeats a send that is over a rate only if it is paced, or may move and has time and retries', () => {
+    assert.deepEqual([{}, { isPaced: true, hasQueue: true, retries: 0 }].map(whenOverRate), ['repeat', 'repeat'])
+    assert.deepEqual([{ hasQueue: true }, { leftMs: 2_000 }, { retries: 0 }].map(whenOverRate), [
+      'fail',
+      'fail',
+      'fail'
+    ])
   })
 
   it('gives each error one outcome and one kind', () => {

@@ -3,7 +3,15 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import type { SendResult } from '../../../ts/client/send/result.js'
-import { BrokerError, ConfigError, InvalidArgumentError, SendError, WriteError } from '../../../ts/errors.js'
+import type { ResultListener } from '../../../ts/client/send/types.js'
+import {
+  BrokerError,
+  ConfigError,
+  InvalidArgumentError,
+  type RocketMQError,
+  SendError,
+  WriteError
+} from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
 import { MessageWritable } from '../../../ts/producer/writable.js'
 import type { WritableOptions } from '../../../ts/producer/writable.js'
@@ -18,10 +26,10 @@ interface Sent {
 
 function streamOf(options: WritableOptions): { stream: MessageWritable; sent: Sent[] } {
   const sent: Sent[] = []
-  const send = (message: Message): Promise<SendResult> =>
-    new Promise((resolve, reject) => {
-      sent.push({ message, acknowledge: () => resolve({} as SendResult), fail: reject })
-    })
+  const send = (message: Message, _bulk: unknown, listener: ResultListener<SendResult>): void => {
+    const acknowledge = () => listener.notify(undefined, {} as SendResult)
+    sent.push({ message, acknowledge, fail: error => listener.notify(error as RocketMQError, undefined) })
+  }
   return { stream: new MessageWritable(send, undefined, options), sent }
 }
 

@@ -1,6 +1,5 @@
 /** Turns a stored message into the send that brings it back. */
-import { UNUSED_ID } from '../../client/send/content.js'
-import type { SendContent } from '../../client/send/types.js'
+import { SendContent } from '../../client/send/content.js'
 import { parsePriority } from '../../message/job-fields.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst, RESERVED_PROPERTIES, encodeProperty } from '../../message/properties.js'
@@ -47,24 +46,13 @@ export function copyOf(message: MessageExt, topic: string): SendContent {
   // A topic may take this property of the application for a delay, unless the message says that it has waited.
   if (stored.has(MessageConst.START_DELIVER_TIME))
     properties += encodeProperty('TIMER_OUT_MS', String(message.storeTimestamp))
-  return {
-    topic,
+  const { body, bornTimestamp } = message
+  return Object.assign(new SendContent(topic, body, body.length, properties, bornTimestamp), {
     sysFlag: message.sysFlag & (COMPRESSION_FLAGS | MessageSysFlag.MULTI_TAGS),
     flag: message.flag,
-    bornTimestampMs: message.bornTimestamp,
-    properties,
-    body: message.body,
-    bodyBytes: message.body.length,
-    ...UNUSED_ID,
     msgIds: msgId,
-    labels: undefined,
-    batch: false,
-    timer: false,
-    reply: false,
-    compress: false,
-    deduplicationIds: undefined,
     liteTopic: stored.get(MessageConst.LITE_TOPIC),
     orderingKey: stored.get(MessageConst.SHARDING_KEY),
     priority: parsePriority(stored.get(MessageConst.PRIORITY))
-  }
+  })
 }

@@ -7,7 +7,7 @@ import { Bulk } from '../../client/send/bulk.js'
 import { PublishTable } from '../../client/send/publish-table.js'
 import type { SendResult } from '../../client/send/result.js'
 import { Sender } from '../../client/send/sender.js'
-import type { SendContent } from '../../client/send/types.js'
+import type { SendContent } from '../../client/send/content.js'
 import { asRocketMQError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -95,10 +95,8 @@ export class TopicWriter implements AsyncDisposable {
     const { topic, masters } = this.options.target
     await this.#sender.table.find(topic)
     for (const { address } of masters) {
-      // An earlier release is told from Apache's broker only by the second request.
-      for (let asked = 0; asked < 2 && features.of(address)?.isOwn === undefined; asked++)
-        await features.learnMore(address, PRODUCER_GROUP, ATTEMPT_MS)
-      if (features.of(address)?.isOwn !== true) this.#depth = 1
+      if (features.of(address) === undefined) await features.learnMore(address, PRODUCER_GROUP, ATTEMPT_MS)
+      if (features.of(address)?.checksOrder !== true) this.#depth = 1
     }
   }
 

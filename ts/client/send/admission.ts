@@ -1,42 +1,22 @@
 import { timers } from '../../timers.js'
 import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import type { Bulk } from './bulk.js'
+import type { SendContent } from './content.js'
 import type { Deadline } from './deadline.js'
 import type { Gate } from './gate.js'
 import type { Allowance, QuotaWaits } from './quota-waits.js'
-import type { SendMode } from './retries.js'
-import type { SendContent } from './types.js'
+import type { Wait, WaitLimit } from './waits.js'
 import type { Window } from './window.js'
 
-/**
- * A single send waits for a quota or a busy broker for at most this share of its time. Then it leaves, and the broker
- * decides.
- */
+/** Of a send's time, for the waits with the limit `mostOfTimeout`. */
 const WAIT_SHARE = 2 / 3
 
-/** Whether a new send may leave without an {@link Admission}. */
-export function isAdmitted(
-  window: Window,
-  quotas: QuotaWaits,
-  topic: string,
-  mode: SendMode,
-  isBulk: boolean
-): boolean {
-  if (obeys(window, mode, isBulk) && !window.gate.isOpen) return false
-  if (mode === 'oneway') return true
-  return quotas.waitMs(topic) === 0 && (!isBulk || quotas.allowanceOf(topic) === undefined)
-}
-
-function obeys(window: Window, mode: SendMode, isBulk: boolean): boolean {
-  return isBulk || mode === 'oneway' || window.isBusy
-}
-
-/** The wait of one send for its connection's window and for the quotas of its broker. */
+/** Carries out the waits that set the pace of one send: for a quota, a first response or its connection's window. */
 export class Admission {
   /** The one that it has last asked for. */
   window: Window | undefined = undefined
   readonly #topic: string
-  readonly #mode: SendMode
   readonly #bulk: Bulk | undefined
   readonly #deadline: Deadline
   readonly #wake: () => void
@@ -50,9 +30,8 @@ export class Admission {
   #counted: { readonly quotas: QuotaWaits; readonly allowance: Allowance } | undefined
 
   /** @param wake is called when it should ask again */
-  constructor(topic: string, mode: SendMode, bulk: Bulk | undefined, deadline: Deadline, wake: () => void) {
+  constructor(topic: string, bulk: Bulk | undefined, deadline: Deadline, wake: () => void) {
     this.#topic = topic
-    this.#mode = mode
     this.#bulk = bulk
     this.#deadline = deadline
     this.#wake = wake
@@ -64,19 +43,14 @@ export class Admission {
     this.#bulk?.countUnsent(1, this.#unsentBytes)
   }
 
-  /**
-   * Returns whether it may leave now. Otherwise it is woken.
-   *
-   * @param firstGate a further gate that is closed to it
-   */
-  ask(window: Window, quotas: QuotaWaits, firstGate: Gate | undefined): boolean {
-    this.window = window
-    if (this.#bulk !== undefined) this.#bulk.window = window
-    // The broker slows one-way sends by not reading them.
-    const quotaMs = this.#mode === 'oneway' ? 0 : quotas.waitMs(this.#topic)
-    const gate = quotaMs > 0 ? undefined : (firstGate ?? this.#closedGate(window, quotas))
+  /** Returns whether it may go on now, as it may with a wait of another kind. Otherwise it is woken. */
+  ask(wait: Wait | undefined, limit: WaitLimit | undefined, batcher: BrokerBatcher, content: SendContent): boolean {
+    this.window = batcher.master.window
+    if (this.#bulk !== undefined) this.#bulk.window = this.window
+    const quotaMs = wait === 'quota' ? batcher.quotas.waitMs(this.#topic) : 0
+    const gate = this.#gateOf(wait, batcher, content)
     const wantedMs = gate === undefined ? quotaMs : Infinity
-    const waitMs = wantedMs === 0 ? 0 : Math.min(wantedMs, this.#longestWaitMs)
+    const waitMs = limit === 'mostOfTimeout' ? Math.min(wantedMs, this.#longestWaitMs) : wantedMs
     this.#waitAt(waitMs > 0 ? gate : undefined)
     if (waitMs <= 0) return true
     if (waitMs < Infinity) this.#timer ??= timers.setTimeout(() => this.#waited(), waitMs)
@@ -109,16 +83,18 @@ export class Admission {
   }
 
   get #longestWaitMs(): number {
-    if (this.#bulk !== undefined || this.#mode === 'oneway') return Infinity
     const { timeoutMs, leftMs } = this.#deadline
     return Math.ceil(leftMs - (timeoutMs - this.#spentBeforeMs) * (1 - WAIT_SHARE))
   }
 
-  #closedGate(window: Window, quotas: QuotaWaits): Gate | undefined {
-    const allowance = this.#bulk && quotas.allowanceOf(this.#topic)
-    if (allowance?.gate.isOpen === false) return allowance.gate
-    if (!obeys(window, this.#mode, this.#bulk !== undefined)) return undefined
-    return window.gate.isOpen || this.#isStalled(window) ? undefined : window.gate
+  #gateOf(
+    wait: Wait | undefined,
+    { master, quotas, listSupport }: BrokerBatcher,
+    content: SendContent
+  ): Gate | undefined {
+    if (wait === 'firstResponse') return listSupport.closedGate(content)
+    if (wait === 'allowance') return quotas.allowanceOf(this.#topic)!.gate
+    return wait === 'window' && !this.#isStalled(master.window) ? master.window.gate : undefined
   }
 
   /**

@@ -61,6 +61,12 @@ export class BackPressure {
     return this.isFullFor('oneway')
   }
 
+  /** Whether it counts nothing. */
+  get isEmpty(): boolean {
+    const counts = [this.#sends, this.#bytes, this.#batchedBytes, this.#unwrittenSends, this.#unwrittenBytes]
+    return this.#waiting.size === 0 && counts.every(count => count === 0)
+  }
+
   get isHalfFull(): boolean {
     return 2 * this.#sends >= this.#maxSends || 2 * this.#bytes >= this.#maxBytes
   }

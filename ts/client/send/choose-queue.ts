@@ -1,9 +1,10 @@
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { SendContent } from './content.js'
 import type { FailedAttempts } from './failed-attempts.js'
 import type { Sender } from './sender.js'
-import type { SendContent, SendPlan } from './types.js'
+import type { SendPlan } from './types.js'
 
 /**
  * The queue that the caller, a lite topic or an ordering key decides. The send never leaves it

@@ -41,6 +41,12 @@ export class Deadline {
     return this.timeoutMs - this.spentMs
   }
 
+  /** Whether an attempt would have no time. */
+  get isOver(): boolean {
+    const givenBackMs = this.#blockedMs === undefined ? 0 : this.#retryTimer.blockedMs - this.#blockedMs
+    return !this.#isUntouched && this.leftMs + givenBackMs <= 0
+  }
+
   /** Whether the send has neither waited nor been attempted. */
   get isUntouched(): boolean {
     return this.#isUntouched

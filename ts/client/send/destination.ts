@@ -1,10 +1,13 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import { brokerOfIds, byPriority, fixedQueue, nextQueue, queueOfRetry } from './choose-queue.js'
+import type { SendContent } from './content.js'
 import type { FailedAttempts } from './failed-attempts.js'
 import type { SendMode } from './retries.js'
+import type { SendQueue } from './send-queue.js'
 import type { Sender } from './sender.js'
-import type { SendContent, SendPlan } from './types.js'
+import type { SendPlan } from './types.js'
 
 /**
  * What a send cannot leave: its `queue` if the caller or a key chose that, or its `broker` if only that one would
@@ -16,6 +19,8 @@ export type Binding = 'queue' | 'broker' | 'none'
 export class Destination {
   /** The queue of its current attempt; undefined until the first is chosen. */
   mq: MessageQueue | undefined = undefined
+  /** The send queue of that; see {@link moveTo}. */
+  queue!: SendQueue
   binding: Binding = 'queue'
   readonly #sender: Sender
   /** The queues to choose from again, if the topic's route is gone by then. */
@@ -28,10 +33,15 @@ export class Destination {
   /** That of a send which has left already. */
   static at(sender: Sender, mq: MessageQueue, binding: Binding): Destination {
     const place = new Destination(sender)
-    place.mq = mq
+    place.moveTo(mq)
     place.binding = binding
     place.#info = sender.table.last(mq.topic)
     return place
+  }
+
+  moveTo(mq: MessageQueue): void {
+    this.mq = mq
+    this.queue = this.#sender.sendQueues.of(mq)
   }
 
   /** Whether the caller or a key chose its queue. */
@@ -49,11 +59,14 @@ export class Destination {
     return this.#sender.table.brokerNameOf(this.mq!)
   }
 
+  get batcher(): BrokerBatcher {
+    return this.#sender.batcherOf(this.brokerName)
+  }
+
   /** Whether an attempt that is cut short could only be repeated at a broker that would store it again. */
   get needsWholeTimeout(): boolean {
     if (!this.hasQueue || this.mq === undefined) return false
-    const { features, routes } = this.#sender.instance
-    return features.latest(routes.masterAddress(this.brokerName) ?? '')?.isOwn !== true
+    return this.batcher.master.latest?.isOwn !== true
   }
 
   /** Whether it is tied to a plain master that takes no sends, while other masters of its topic do. */

@@ -1,5 +1,4 @@
 import { BrokerError, type SendAttempt, TimeoutError } from '../../errors.js'
-import type { Features } from '../broker-features.js'
 import { type Outcome, mayBeStored } from './outcome.js'
 import type { FailureKind } from './retries.js'
 
@@ -7,9 +6,7 @@ import type { FailureKind } from './retries.js'
 export interface FailedAttempt extends SendAttempt {
   readonly outcome: Outcome
   readonly kind: FailureKind
-  /** What was known of its broker. */
-  readonly broker: Features | undefined
-  /** Whether that broker would find the message, and not store it again. */
+  /** Whether its broker would find the message, and not store it again. */
   readonly recognizesRetry: boolean
 }
 
@@ -91,19 +88,6 @@ export class FailedAttempts {
   kindAt(brokerName: string): FailureKind {
     const wouldRefuse = this.#all.some(attempt => attempt.brokerName === brokerName && isOverLimit(attempt))
     return wouldRefuse ? 'permanent' : this.#last.kind
-  }
-
-  /**
-   * Whether the last attempt was stored before any later send that was acknowledged, so that a retry only finds its
-   * message. A broker that checks the order promises that. A released one serves a connection in order and refuses at
-   * once, so there it holds for an attempt whose response is late. Apache's would store the retry in any case.
-   *
-   * @param next the broker of the retry
-   */
-  precedesLaterSends(next: Features | undefined): boolean {
-    const { broker, outcome, error } = this.#last
-    if (next?.checksOrder === true && broker?.checksOrder !== false) return true
-    return outcome === 'stored' || (outcome === 'unknown' && error instanceof TimeoutError && next?.isOwn === true)
   }
 
   get #all(): FailedAttempt[] {

@@ -1,159 +1,106 @@
-import { Heap } from '../../heap.js'
-import type { AutoList } from './auto-lists.js'
-
-/** A send, as the turns of its keys see it. */
-export interface KeyedSend {
-  /** Its position in the order of the calls. */
-  readonly serial: number
-  readonly isEnded: boolean
-  /** The key whose order it keeps. Only a list of the caller has several. */
-  readonly turnKeys: string | readonly string[] | undefined
-  /** Whether its broker may store concurrent requests in any order. */
-  readonly needsTurn: boolean
-  /** The automatic list that its last attempt was written into. */
-  readonly list: AutoList | undefined
-  /** Whether an attempt would now become a part of this list. */
-  mayJoin(list: AutoList): boolean
+/** A list or a single attempt that keeps the order of its keys. */
+export interface TurnHolder {
+  /** Whether it can still leave as it was prepared. Otherwise all that wait are recalled. */
+  readonly mayGo: boolean
+  /** The earlier requests of its keys have ended. */
+  go(): void
+  /** It will not get its turn, so its sends return to their send queue. */
+  recall(): void
 }
 
-const NONE: readonly never[] = []
+/** The place of one request among those of its keys. */
+export class Turn {
+  readonly keys: string[] = []
+  /** For how many of those an earlier turn has not ended. */
+  blockers = 0
+  /** The turn in which further sends may wait for just this one. */
+  next: Turn | undefined = undefined
 
-/** The sends of one key. */
-interface Turn<Send> {
-  readonly key: string
-  /** The number of its attempts that have not ended. They are all in one request. */
-  inFlight: number
-  /** The latest of those. */
-  last: Send | undefined
-  /** Sends that end while they wait stay in here until they are first. */
-  waiting: Heap<Send> | undefined
+  constructor(readonly holder: TurnHolder) {}
 }
 
 /**
  * Gives each key of a queue one request in flight. Apache's broker stores the requests of a connection on several
- * threads, so a second request could overtake the first. The messages of one list keep their order, so a send may join
- * the list of its key until that leaves.
- *
- * Waiting sends return to their send queue one at a time: the first when the key's request has ended, and each further
- * one when the send before it has gone. So the work does not grow with the number that a full list leaves behind.
+ * threads, so a second request could overtake the first. The messages of one list keep their order.
  */
-export class KeyTurns<Send extends KeyedSend> {
-  readonly #byKey = new Map<string, Turn<Send>>()
-  /** By the serial of each attempt in flight. */
-  readonly #taken = new Map<number, readonly Turn<Send>[]>()
-  readonly #sendQueue: Heap<Send>
+export class KeyTurns {
+  /** In the order of the calls. The first of each key is in flight, unless it waits for another of its keys. */
+  readonly #byKey = new Map<string, Turn[]>()
+  readonly #waiting = new Set<Turn>()
+  /** Those of them that nothing blocks any more. */
+  readonly #ready: Turn[] = []
+  readonly #recallAll: () => void
+  #isReleasing = false
 
-  /** @param sendQueue the sends that are next to go */
-  constructor(sendQueue: Heap<Send>) {
-    this.#sendQueue = sendQueue
+  /** @param recallAll is called for a holder that may not go, and has to call {@link takeWaiting} */
+  constructor(recallAll: () => void) {
+    this.#recallAll = recallAll
   }
 
   get isEmpty(): boolean {
     return this.#byKey.size === 0
   }
 
-  /** Whether a request has one of the keys of a send. */
-  isInFlight(send: Send): boolean {
-    return this.#turnsOf(send).some(({ inFlight }) => inFlight > 0)
+  has(keys: string | readonly string[]): boolean {
+    if (this.isEmpty) return false
+    return typeof keys === 'string' ? this.#byKey.has(keys) : keys.some(key => this.#byKey.has(key))
   }
 
-  /** Keeps a send that has to wait for earlier ones with one of its keys. Returns false if it may go. */
-  holds(send: Send): boolean {
-    if (this.#turnsOf(send).every(turn => mayTake(send, turn))) return false
-    for (const key of keysOf(send)) {
-      const turn = this.#turnFor(key)
-      turn.waiting ??= new Heap<Send>((a, b) => a.serial < b.serial)
-      turn.waiting.push(send)
+  /** The turn that a further send with this key comes after, or may join. */
+  lastOf(key: string): Turn | undefined {
+    return this.#byKey.get(key)?.at(-1)
+  }
+
+  /** Gives a turn a key that it does not have yet, and makes it wait if that key is in use. */
+  add(turn: Turn, key: string): void {
+    const turns = this.#byKey.get(key)
+    turn.keys.push(key)
+    if (turns === undefined) return void this.#byKey.set(key, [turn])
+    turns.push(turn)
+    if (turn.blockers++ === 0) this.#waiting.add(turn)
+  }
+
+  /** Its request has ended, or will never leave. A second call has no effect. */
+  end(turn: Turn): void {
+    this.#waiting.delete(turn)
+    turn.next = undefined
+    for (const key of turn.keys) {
+      const turns = this.#byKey.get(key)!
+      if (turns.length === 1) this.#byKey.delete(key)
+      else if (turns[0] === turn) this.#passOn(turns)
+      else turns.splice(turns.indexOf(turn), 1)
     }
-    return true
+    turn.keys.length = 0
+    this.#release()
   }
 
-  /**
-   * A send that is not held goes, and counts until {@link attemptEnded}.
-   *
-   * @returns the list that it has to join, if its key has one
-   */
-  take(send: Send): AutoList | undefined {
-    if (!send.needsTurn) {
-      for (const turn of this.#turnsOf(send)) this.#passOn(turn)
-      return undefined
+  /** Removes all turns that wait. */
+  takeWaiting(): Turn[] {
+    const taken = [...this.#waiting]
+    if (taken.length === 0) return taken
+    for (const [key, turns] of this.#byKey) {
+      if (this.#waiting.has(turns[0]!)) this.#byKey.delete(key)
+      else turns.length = 1
     }
-    const turns = keysOf(send).map(key => this.#turnFor(key))
-    const list = turns[0]!.last?.list
-    this.#taken.set(send.serial, turns)
-    for (const turn of turns) {
-      turn.inFlight++
-      turn.last = send
+    this.#waiting.clear()
+    for (const turn of taken) turn.keys.length = 0
+    return taken
+  }
+
+  #passOn(turns: Turn[]): void {
+    turns.shift()
+    if (--turns[0]!.blockers === 0) this.#ready.push(turns[0]!)
+  }
+
+  /** A holder may end its turn at once, so this is a loop. */
+  #release(): void {
+    if (this.#isReleasing) return
+    this.#isReleasing = true
+    for (let turn; (turn = this.#ready.shift()) !== undefined;) {
+      if (!this.#waiting.has(turn)) continue
+      if (!turn.holder.mayGo) this.#recallAll()
+      else if (this.#waiting.delete(turn)) turn.holder.go()
     }
-    for (const turn of turns) this.#passOn(turn)
-    return list
+    this.#isReleasing = false
   }
-
-  /** Returns whether the attempt had a turn. */
-  attemptEnded(serial: number): boolean {
-    const taken = this.#taken.size === 0 ? undefined : this.#taken.get(serial)
-    if (taken === undefined) return false
-    this.#taken.delete(serial)
-    for (const turn of taken) if (--turn.inFlight === 0) turn.last = undefined
-    for (const turn of taken) if (turn.inFlight === 0) this.#passOn(turn)
-    return true
-  }
-
-  /** A send has succeeded or failed for good. It may have been the one that the others of its key wait for. */
-  ended(send: Send): void {
-    for (const turn of this.#turnsOf(send)) if (turn.inFlight === 0) this.#passOn(turn)
-  }
-
-  /** Returns all waiting sends to the send queue. */
-  returnAll(): void {
-    const turns = [...this.#byKey.values()]
-    for (const send of new Set(turns.flatMap(({ waiting }) => waiting?.items ?? []))) this.#sendQueue.push(send)
-    for (const turn of turns) turn.waiting = undefined
-    for (const turn of turns) this.#passOn(turn)
-  }
-
-  /** Those of its keys that are in use. */
-  #turnsOf(send: Send): readonly Turn<Send>[] {
-    const keys = this.isEmpty ? undefined : send.turnKeys
-    if (keys === undefined) return NONE
-    if (typeof keys !== 'string') return keys.flatMap(key => this.#byKey.get(key) ?? [])
-    const turn = this.#byKey.get(keys)
-    return turn === undefined ? NONE : [turn]
-  }
-
-  #turnFor(key: string): Turn<Send> {
-    let turn = this.#byKey.get(key)
-    if (turn === undefined) this.#byKey.set(key, (turn = { key, inFlight: 0, last: undefined, waiting: undefined }))
-    return turn
-  }
-
-  /** Returns the next send of a key to the send queue, and forgets a key that nothing uses. */
-  #passOn(turn: Turn<Send>): void {
-    const next = firstOf(turn)
-    if (next === undefined) {
-      if (turn.inFlight === 0) this.#byKey.delete(turn.key)
-      return
-    }
-    const turns = this.#turnsOf(next)
-    // A list with several keys waits in the turn of each, until the last of them is free.
-    if (turns.length > 1 && turns.some(each => each.inFlight > 0 || firstOf(each) !== next)) return
-    for (const each of turns) each.waiting!.shift()
-    this.#sendQueue.push(next)
-  }
-}
-
-function keysOf({ turnKeys }: KeyedSend): readonly string[] {
-  return typeof turnKeys === 'string' ? [turnKeys] : turnKeys!
-}
-
-function firstOf<Send extends KeyedSend>({ waiting }: Turn<Send>): Send | undefined {
-  while (waiting?.first?.isEnded === true) waiting.shift()
-  return waiting?.first
-}
-
-function mayTake<Send extends KeyedSend>(send: Send, turn: Turn<Send>): boolean {
-  if ((firstOf(turn)?.serial ?? Infinity) < send.serial) return false
-  if (turn.inFlight === 0 || !send.needsTurn) return true
-  const list = turn.last?.list
-  return list !== undefined && send.mayJoin(list)
 }

@@ -2,17 +2,18 @@ import { dropsListResponses } from '../../causes.js'
 import { BrokerError, RocketMQError } from '../../errors.js'
 import { MessageConst, encodeProperty } from '../../message/properties.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { entryBytesAtMost } from '../../remoting/send-entries.js'
 import { SOON, timers } from '../../timers.js'
 import type { Features } from '../broker-features.js'
+import type { BrokerBatcher } from './broker-batcher.js'
 import type { Bulk } from './bulk.js'
-import { isKeyless, turnKeysOf } from './content.js'
+import { type SendContent, isKeyless, turnKeysOf } from './content.js'
 import { UnsafeListError, lossyListsError } from './failure.js'
 import { FirstBurst } from './first-burst.js'
 import type { Gate } from './gate.js'
 import { RefusedList } from './refused-list.js'
 import type { SendResult } from './result.js'
 import type { Sender } from './sender.js'
-import type { SendContent } from './types.js'
 
 /** An operator may raise the broker's limit. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
@@ -26,7 +27,6 @@ const NO_PROPERTIES = Buffer.alloc(0)
 
 /** What a broker demands of automatic lists. */
 export interface ListRules {
-  readonly maxBytes: number
   /**
    * The encoded properties that Apache's broker adds to a single message, but with DLedger or since 5.3.4 not to those
    * of a list (`broker/processor/AbstractSendMessageProcessor.java#buildMsgContext`). Without the region, consumers
@@ -59,6 +59,7 @@ function takesNoLists({ responseCode, requestCode, refusalCause }: BrokerError):
 /** What a producer has learnt about how one broker takes lists. */
 export class ListSupport {
   readonly #sender: Sender
+  readonly #batcher: BrokerBatcher
   readonly #brokerName: string
   #refused: { readonly maxBytes: number; readonly untilMs: number } | undefined
   #pauseMs = FIRST_PAUSE_MS
@@ -75,9 +76,10 @@ export class ListSupport {
   /** By topic. */
   readonly #firstBursts = new Map<string, FirstBurst>()
 
-  constructor(sender: Sender, brokerName: string) {
+  constructor(sender: Sender, batcher: BrokerBatcher) {
     this.#sender = sender
-    this.#brokerName = brokerName
+    this.#batcher = batcher
+    this.#brokerName = batcher.header.brokerName
   }
 
   /** The largest list that is worth trying; 0 if the broker takes none. */
@@ -106,8 +108,14 @@ export class ListSupport {
     return !isSigned || bulk?.hasStoredSingle === true
   }
 
+  /** A list that is not automatic, as the broker needs it. */
+  fitted(list: SendContent): SendContent {
+    this.#warnIfLossy(this.#features)
+    return this.#sender.queueTypes.fit(this.#batcher.master, list)
+  }
+
   /** A list leaves that the application has asked for. */
-  warnIfLossy(features: Features | undefined): void {
+  #warnIfLossy(features: Features | undefined): void {
     const sender = this.#sender
     if (features?.lists !== 'lossy' || sender.hasWarnedOfLists) return
     sender.hasWarnedOfLists = true
@@ -115,37 +123,34 @@ export class ListSupport {
     void SOON.then(() => sender.table.status?.report(lossyListsError(this.#brokerName), 'sending a batch'))
   }
 
-  /**
-   * Whether a broker that takes no shared frames gets a send in an automatic list.
-   *
-   * @param entryBytes an upper bound on its size
-   */
-  takes(address: string, content: SendContent, entryBytes: number): boolean {
+  /** Whether the broker gets a send in an automatic list, if that would help. */
+  takes(content: SendContent): boolean {
+    const entryBytes = entryBytesAtMost(content.topic, content)
     const { isAutoBatch, maxKeyedBytes } = this.#sender.lists!
     const hasKey = turnKeysOf(content) !== undefined
     if (entryBytes - content.bodyBytes > MAX_PROPERTIES_BYTES || 2 * entryBytes > this.maxBytes) return false
     if (hasKey && 2 * content.bodyBytes >= maxKeyedBytes) return false
     // Without lists, each send with a key would cost a round trip.
-    return isAutoBatch || (this.#knowsEnough(address, content) && (hasKey || !this.#isOverloaded))
+    return isAutoBatch || (this.#knowsEnough(content) && (hasKey || !this.#isOverloaded))
   }
 
-  /** What the lists of a new batch have to obey. */
-  rulesAt(address: string): ListRules {
-    const features = this.#sender.instance.features.latest(address)
-    this.warnIfLossy(features)
+  /** What a new list has to obey. */
+  rules(): ListRules {
+    const features = this.#features
+    this.#warnIfLossy(features)
     return {
-      maxBytes: this.maxBytes,
       addedProperties: this.#addedProperties(features),
       separatesKeys: features?.isProxy !== false
     }
   }
 
   /** The gate at which a send has to wait before it leaves, if there is one. */
-  closedGate(address: string, content: SendContent): Gate | undefined {
+  closedGate(content: SendContent): Gate | undefined {
     const { instance, lists, settings } = this.#sender
     if (content.labels === undefined || lists!.isAutoBatch) return undefined
-    const features = instance.features.latest(address)
-    if (this.#getsNoLists(features) || this.#knowsEnough(address, content)) return undefined
+    const features = this.#features
+    if (this.#getsNoLists(features) || this.#knowsEnough(content)) return undefined
+    const address = this.#batcher.master.address!
     let burst = this.#firstBursts.get(content.topic)
     if (burst === undefined) this.#firstBursts.set(content.topic, (burst = new FirstBurst(address)))
     const { isWaiting } = burst
@@ -161,7 +166,7 @@ export class ListSupport {
 
   /** A send leaves outside a list. */
   noteSingle(topic: string): void {
-    const burst = this.#firstBursts.get(topic)
+    const burst = this.#batcher.master.sharesFrames ? undefined : this.#firstBursts.get(topic)
     if (burst !== undefined) burst.sends++
   }
 
@@ -207,13 +212,12 @@ export class ListSupport {
   }
 
   get #features(): Features | undefined {
-    const { features, routes } = this.#sender.instance
-    return features.latest(routes.masterAddress(this.#brokerName) ?? '')
+    return this.#batcher.master.latest
   }
 
   /** Whether it is known that the broker needs no automatic lists, or must not get any. */
   #getsNoLists(features: Features | undefined): boolean {
-    return features !== undefined && (features.isOwn === true || !this.allows(features))
+    return features !== undefined && (features.checksOrder || !this.allows(features))
   }
 
   #noteProperties({ regionId, traceOn }: SendResult): void {
@@ -240,16 +244,18 @@ export class ListSupport {
   }
 
   /**
-   * Whether it is Apache's broker, and enough is known to make it treat a message in a list as it does a single one.
+   * Whether the broker gains by lists, and enough is known to make it treat a message in a list as it does a single one.
    */
-  #knowsEnough(address: string, content: SendContent): boolean {
-    const features = this.#sender.instance.features.latest(address)
-    if (this.#stored === undefined || features === undefined || this.#getsNoLists(features)) return false
-    return !isKeyless(content) || this.#takesKeyless.has(content.topic)
+  #knowsEnough(content: SendContent): boolean {
+    const features = this.#features
+    if (features === undefined || this.#getsNoLists(features)) return false
+    if (features.isOwn === true) return true
+    return this.#stored !== undefined && (!isKeyless(content) || this.#takesKeyless.has(content.topic))
   }
 
   #endIfKnown(burst: FirstBurst): void {
     const features = this.#sender.instance.features.latest(burst.address)
-    if (this.#getsNoLists(features) || (features !== undefined && burst.hasStored)) burst.end()
+    if (this.#getsNoLists(features) || features?.isOwn === true || (features !== undefined && burst.hasStored))
+      burst.end()
   }
 }

@@ -5,10 +5,10 @@ import { MessageQueue } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { sendCodeOf } from '../../remoting/send-header.js'
 import type { RemotingCommand, Sent } from '../../remoting/types.js'
+import type { SendContent } from './content.js'
 import { noDeduplicationError } from './failure.js'
 import { type Outcome, outcomeOfError } from './outcome.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
-import type { SendContent } from './types.js'
 import type { TransferOutcome } from './window.js'
 
 /** The region of a broker that reports none (`MixAll#DEFAULT_TRACE_REGION_ID`). */

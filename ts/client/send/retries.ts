@@ -1,11 +1,13 @@
 /**
- * When a send is repeated, and when it gives up. The rule is the same for a promise and a callback, with a key and
- * without one. docs/reference/producer-reference.md has it as a table.
+ * What follows a failed attempt. docs/reference/producer-reference.md has the rule as a table, and `waits.ts` says how
+ * long a send may wait for its next attempt.
  *
- * A send has a limited time. For a single send, that is its timeout. A send of a stream or list has
- * {@link STALL_TIMEOUTS} timeouts without progress. A send whose time ends while it waits fails with the last cause.
  * An attempt has all the time that is left, so a single send that gets no response has none for another. A send of a
  * stream or list also ends when an earlier one has failed.
+ *
+ * Four failures are not the send's own, so `Send` repeats it without asking this rule: its automatic list was refused
+ * or taken back for another send, an earlier attempt to its queue was not stored, the broker asked once for a new
+ * connection, or the send was recalled from behind a failed request of its key.
  *
  * @packageDocumentation
  */
@@ -53,8 +55,6 @@ export interface Situation {
   readonly kind: FailureKind
   /** Whether the message may be stored, and the broker of the next attempt would not recognize that. */
   readonly mayDuplicate: boolean
-  /** Whether the next attempt would be stored behind a later message with its key. */
-  readonly mayReorder: boolean
   /** Whether the broker of the next attempt has failed this send already, and needs time. */
   readonly needsPause: boolean
   readonly leftMs: number
@@ -81,7 +81,7 @@ export type Decision = 'repeat' | 'wait' | 'retry' | 'fail'
 /** What follows a failed attempt. The first line that applies decides. */
 export function decide(send: Situation): Decision {
   const { kind } = send
-  if (send.leftMs <= 0 || send.isUnobserved || send.mayReorder || kind === 'permanent') return 'fail'
+  if (send.leftMs <= 0 || send.isUnobserved || kind === 'permanent') return 'fail'
   if (kind === 'overRate') return send.isPaced || mayOutlastRate(send) ? 'repeat' : 'fail'
   if (kind === 'noQueue' && send.hasQueue) return 'fail'
   if (send.mayDuplicate || kind === 'ofBroker') return send.retriesUsed < send.retries ? 'retry' : 'fail'

@@ -1,14 +1,17 @@
 import { type RocketMQError, hasCause, isOverRate } from '../../errors.js'
 import { Heap } from '../../heap.js'
+import { invariant } from '../../invariants.js'
 import { timers } from '../../timers.js'
-import type { AutoList } from './auto-lists.js'
-import { ANY_KEY, Flight, sharesKey } from './flight.js'
-import { type KeyedSend, KeyTurns } from './key-turns.js'
+import { type SendContent, sharesKey } from './content.js'
+import { KeyTurns } from './key-turns.js'
 import type { RetryTimer } from './retry-timer.js'
 import { Sequence } from './sequence.js'
 
 /** A send with state of its own, as its send queue sees it. */
-export interface QueuedSend extends KeyedSend {
+export interface QueuedSend {
+  /** Its position in the order of the calls. */
+  readonly serial: number
+  readonly isEnded: boolean
   /**
    * Whether it stays in this send queue through failures. Other sends are retried elsewhere, and only wait for their
    * turn here.
@@ -19,10 +22,7 @@ export interface QueuedSend extends KeyedSend {
   readonly isRepeated: boolean
   /** Where it would go now, if that is known. */
   readonly address: string | undefined
-  /** Its lite topic or ordering key. */
-  readonly key: string | undefined
-  /** Set once a later send with its key has been stored. Another attempt would put it behind that one. */
-  isOvertaken: boolean
+  readonly turnKeys: SendContent['turnKeys']
   /**
    * Returns whether the send can be dispatched. Otherwise it fetches what it lacks, and then calls
    * {@link SendQueue.advance}.
@@ -31,10 +31,8 @@ export interface QueuedSend extends KeyedSend {
   /**
    * Starts an attempt, because the turn of the send has come. If it keeps its place, it is in flight until
    * {@link SendQueue.attemptEnded}.
-   *
-   * @param joined the list that it may only leave in, because that has earlier sends with its key
    */
-  dispatch(isProbe: boolean, joined?: AutoList): void
+  dispatch(isProbe: boolean): void
   /** It is no longer in this send queue, and goes as soon as it can. */
   leaveSendQueue(): void
   /** Fails it, because the broker is unavailable and the producer shuts down. */
@@ -52,8 +50,8 @@ type State = 'flowing' | 'paused' | 'probing' | 'resuming'
 /**
  * Owns the order of the sends to one message queue. They share a connection, and our broker stores them in that order,
  * so normally all are in flight together and the send queue only counts them. It holds those that have to wait: for
- * their own compression, for earlier sends, for the window or a quota, or for the broker. On other brokers, the sends
- * of a key also wait for each other ({@link KeyTurns}).
+ * their own compression, for earlier sends, for the window or a quota, or for the broker. On other brokers, an attempt
+ * that it has let go may still wait for the earlier ones of its key ({@link KeyTurns}). A failure recalls those.
  *
  * Sends that have no queue yet wait in a send queue of their topic, by the same rules.
  */
@@ -65,14 +63,17 @@ export class SendQueue {
   outageSinceMs = 0
   /** When a send was last stored after a failure. */
   resumedAtMs = -Infinity
+  /** The size of its last list, which the next one will probably need too. */
+  lastListBytes = 0
   readonly sequence = new Sequence()
+  readonly turns = new KeyTurns(() => this.#recall())
   readonly #retryTimer: RetryTimer
   #state: State = 'flowing'
   /** Those that end while they wait stay in here until they are first. */
   readonly #waiting = new Heap<QueuedSend>((a, b) => a.serial < b.serial)
-  readonly #turns = new KeyTurns(this.#waiting)
-  /** Only those that keep their place. */
-  readonly #flight = new Flight()
+  /** The number of attempts in flight that keep their place, and where those went. */
+  #inFlight = 0
+  #address: string | undefined = undefined
   /** False while only bulk sends wait, which saves a search. */
   #mayHaveSingles = false
   #isAdvancing = false
@@ -82,7 +83,7 @@ export class SendQueue {
   }
 
   get isIdle(): boolean {
-    return this.#flight.isEmpty && this.#first() === undefined
+    return this.#inFlight === 0 && this.#first() === undefined
   }
 
   /** Whether its sends wait for a broker that has failed them, and has stored none since. */
@@ -91,26 +92,22 @@ export class SendQueue {
   }
 
   get hasAttemptInFlight(): boolean {
-    return !this.#flight.isEmpty
-  }
-
-  /** Whether a send that has not left is behind a request with its key. */
-  isKeyInFlight(send: QueuedSend): boolean {
-    return this.#turns.isInFlight(send)
+    return this.#inFlight > 0
   }
 
   /** Whether a new send may leave without entering the send queue. */
-  lets(address: string, keepsPlace: boolean, hasKey: boolean): boolean {
+  lets(address: string, keepsPlace: boolean): boolean {
     if (this.#isRecovering) return !keepsPlace
-    if (this.#isAdvancing || this.#waiting.first !== undefined || (hasKey && !this.#turns.isEmpty)) return false
+    if (this.#isAdvancing || this.#waiting.first !== undefined) return false
     return !keepsPlace || this.#mayUse(address)
   }
 
   /**
    * A send that keeps its place has left without entering the send queue. It is in flight until {@link attemptEnded}.
    */
-  attemptBegan(serial: number, key: string | undefined, address: string): void {
-    this.#flight.add(serial, key, address)
+  attemptBegan(address: string | undefined): void {
+    this.#inFlight++
+    this.#address = address
   }
 
   /**
@@ -139,7 +136,6 @@ export class SendQueue {
 
   /** Takes back a send whose attempt has failed, and holds the later ones until it is stored. */
   takeBack(send: QueuedSend, error: RocketMQError, pauses: boolean): void {
-    if (this.#flight.isOvertaken(send.serial)) send.isOvertaken = true
     const wasFlowing = this.#state === 'flowing'
     // That only follows from the failure of an earlier send, which says more.
     if (wasFlowing || !hasCause(error, 'outOfSequence')) this.cause = error
@@ -155,29 +151,22 @@ export class SendQueue {
     }
     this.#mayHaveSingles ||= !send.isBulk
     this.#waiting.push(send)
-    // They wait for the broker now, and have to fail with the others if it stays away.
-    this.#turns.returnAll()
+    this.#recall()
     if (wasFlowing) this.#dismissOthers()
     this.advance()
   }
 
   /** An attempt that keeps its place is no longer in flight. */
-  attemptEnded(serial: number, isStored: boolean): void {
-    const key = this.#flight.remove(serial, isStored)
+  attemptEnded(isStored: boolean): void {
+    invariant(this.#inFlight > 0, 'a send queue counts each attempt that ends')
+    this.#inFlight--
     if (isStored && this.#state !== 'flowing') {
       this.#state = 'resuming'
       this.outage = undefined
       this.resumedAtMs = timers.now()
-      this.#overtake(serial, key)
     }
-    const hadTurn = this.#turns.attemptEnded(serial)
-    if (this.#flight.isEmpty) this.sequence.restart()
-    if (this.#flight.isEmpty || hadTurn) this.advance()
-  }
-
-  /** A send has succeeded or failed for good. */
-  ended(send: QueuedSend): void {
-    this.#turns.ended(send)
+    if (this.#inFlight > 0) return
+    this.sequence.restart()
     this.advance()
   }
 
@@ -193,12 +182,8 @@ export class SendQueue {
     if (this.#isAdvancing) return
     this.#isAdvancing = true
     for (let send; (send = this.#next()) !== undefined;) {
-      if (this.#turns.holds(send)) continue
-      const joined = this.#turns.take(send)
-      // A list that has the turns of all its keys overtakes no send with one of those.
-      const key = send.key === ANY_KEY && send.needsTurn ? undefined : send.key
-      if (send.keepsPlace) this.#flight.add(send.serial, key, send.address)
-      send.dispatch(this.#state === 'probing', joined)
+      if (send.keepsPlace) this.attemptBegan(send.address)
+      send.dispatch(this.#state === 'probing')
     }
     this.#isAdvancing = false
   }
@@ -212,7 +197,7 @@ export class SendQueue {
   #next(): QueuedSend | undefined {
     const send = this.#first()
     if (this.#state !== 'flowing') {
-      if (!this.#flight.isEmpty) return undefined
+      if (this.#inFlight > 0) return undefined
       if (this.#state === 'resuming' || send === undefined) this.#flow()
       if (this.#state === 'paused') return undefined
     }
@@ -235,8 +220,9 @@ export class SendQueue {
     for (const send of waiting) if (!send.isBulk && send.serial < (first?.serial ?? Infinity)) first = send
     this.#mayHaveSingles = first !== undefined
     if (first === undefined) return undefined
-    const { serial, key } = first
-    if (waiting.some(send => send.serial < serial && sharesKey(send.key, key)) || !this.#mayGo(first)) return undefined
+    const { serial, turnKeys } = first
+    if (waiting.some(send => send.serial < serial && sharesKey(send.turnKeys, turnKeys)) || !this.#mayGo(first))
+      return undefined
     for (const send of this.#takeAll()) if (send !== first) this.#waiting.push(send)
     return first
   }
@@ -248,14 +234,16 @@ export class SendQueue {
 
   /** A send to a new master would overtake those that are still in flight to the former one, and will be repeated. */
   #mayUse(address: string | undefined): boolean {
-    return this.#flight.isEmpty || address === this.#flight.address
+    return this.#inFlight === 0 || address === this.#address
   }
 
-  #overtake(serial: number, key: string | undefined): void {
-    if ((this.#waiting.first?.serial ?? Infinity) > serial) return
-    for (const earlier of this.#waiting.items) {
-      if (earlier.serial < serial && sharesKey(earlier.key, key)) earlier.isOvertaken = true
-    }
+  /** Takes back the attempts that wait for their keys. None goes again before all are back, in their order. */
+  #recall(): void {
+    const recalled = this.turns.takeWaiting()
+    if (recalled.length === 0) return
+    const isBlocked = this.block()
+    for (const { holder } of recalled) holder.recall()
+    if (isBlocked) this.unblock()
   }
 
   #flow(): void {

@@ -14,6 +14,12 @@ export class SendQueues {
     this.#retryTimer = retryTimer
   }
 
+  /** Whether no send waits in any of them, or counts as in flight. */
+  get areIdle(): boolean {
+    const all = [this.#forRoutes, this.#forBrokers, this.#ofQueues].flatMap(sendQueues => [...sendQueues.values()])
+    return all.every(sendQueue => sendQueue.isIdle && sendQueue.turns.isEmpty)
+  }
+
   of(mq: MessageQueue): SendQueue {
     return this.#sendQueueIn(this.#ofQueues, mq.key)
   }

@@ -15,39 +15,39 @@ import { MessageConst } from '../../message/properties.js'
 import { bodyBytes } from '../../message/serializer.js'
 import { compressionTypeOf } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import type { UnusualFields } from '../../remoting/send-header.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { SOON, timers } from '../../timers.js'
-import type { Features } from '../broker-features.js'
 import { Admission } from './admission.js'
-import { transmit, wouldJoin } from './attempt.js'
-import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
-import { checkRoute, suggestsFailover } from './broker-faults.js'
-import { isKeyless, isLiteHalf, keyOf, msgIdOf, turnKeysOf } from './content.js'
-import { withCompressed, withoutProperties } from './content.js'
-import { Deadline } from './deadline.js'
-import { FailedAttempts } from './failed-attempts.js'
-import { UnsafeListError, noDeduplicationError, noLiteTransactionsError, noTimersError } from './failure.js'
-import { sendError, turnError, unansweredError, unknownTypeError, unsentError } from './failure.js'
-import { noteFailure } from './fault-tolerance.js'
-import type { SendQueue, QueuedSend } from './send-queue.js'
-import { isListRefusal } from './list-support.js'
-import { findMissing } from './lookups.js'
-import { type Outcome, mayBeStored, noteMayBeStored, outcomeOfError } from './outcome.js'
-import { Destination } from './destination.js'
+import type { Attempt } from './batch.js'
 import type { BrokerBatcher } from './broker-batcher.js'
+import { checkRoute, suggestsFailover } from './broker-faults.js'
+import { type SendContent, isKeyless, msgIdOf, turnKeysOf, withCompressed, withoutProperties } from './content.js'
+import { Deadline } from './deadline.js'
+import type { Destination } from './destination.js'
+import { FailedAttempts } from './failed-attempts.js'
+import { sendError, unansweredError } from './failure.js'
+import { noteFailure } from './fault-tolerance.js'
+import { Turn, type TurnHolder } from './key-turns.js'
+import { isListRefusal } from './list-support.js'
+import { lookupFor } from './lookups.js'
+import { objectionOf } from './objections.js'
+import { type Outcome, mayBeStored, noteMayBeStored, outcomeOfError } from './outcome.js'
+import { needsOwnRequest, sendAlone } from './own-request.js'
 import type { QuotaWaits } from './quota-waits.js'
 import type { RefusedList } from './refused-list.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { SendMode, Situation } from './retries.js'
 import { attemptTimeoutMs, configuredRetries, decide, kindOf, leavesTimeToRepeat } from './retries.js'
+import type { QueuedSend, SendQueue } from './send-queue.js'
 import type { Sender } from './sender.js'
-import type { Slot } from './slot.js'
 import { Stall } from './stall.js'
-import type { SendContent, SendPlan } from './types.js'
+import type { SendPlan } from './types.js'
 import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
+import { type Wait, type WaitLimit, errorOf, limitOf, waitOf } from './waits.js'
 
 /** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
@@ -67,22 +67,21 @@ const OVERDUE_SHARE = 1 / 3
  * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any send queue.
  * - `route`, `anyBroker`: it waits in a send queue of its topic.
  * - `queued`: it has its queue, and waits in the send queue of that queue, or only for what it lacks.
+ * - `held`: its send queue has let it go, and it waits for its turn or in a list that has not left.
  */
-type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | 'ended'
+type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'held' | 'inFlight' | 'ended'
 
 /**
  * A send with state of its own: one that has to wait, has failed once, or is a request of its own.
  *
- * `retries.ts` decides whether a failed attempt is followed by another, and {@link Destination} where that goes.
+ * `waits.ts` says what it waits for, `retries.ts` whether a failed attempt is followed by another, and {@link Destination} where that goes.
  *
  * Retries differ from Java's in three more ways. Java retries an asynchronous send on another broker with the original
  * queue id; this uses the id of the newly chosen queue. Java chooses among the queues it knew at first; this uses the
  * current ones. Java throws `RemotingTooMuchRequestException` when time runs out; here the SendError lists the attempts.
  */
-export class Send implements QueuedSend, AbortListener {
+export class Send implements QueuedSend, TurnHolder, AbortListener {
   serial = 0
-  isOvertaken = false
-  list: AutoList | undefined = undefined
   readonly #sender: Sender
   readonly #plan: SendPlan
   readonly #waiter: Waiter
@@ -101,6 +100,8 @@ export class Send implements QueuedSend, AbortListener {
   #sendQueue: SendQueue | undefined
   /** The send queue that counts its attempt as in flight. */
   #countedBy: SendQueue | undefined
+  /** Set while its attempt is the next or the current request of its keys, with the content that hooks have seen. */
+  #turn: { readonly turn: Turn; readonly queue: SendQueue; readonly content: SendContent } | undefined
   /** The request for what it lacks, or why the last one failed. */
   #lookup: 'pending' | RocketMQError | undefined
   #attemptStartMs = timers.now()
@@ -142,34 +143,8 @@ export class Send implements QueuedSend, AbortListener {
     this.#place = place
     this.#chargedBytes = content.bodyBytes
     this.#deadline = new Deadline(sender.retryTimer, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
-    this.#admission = new Admission(content.topic, mode, plan.bulk, this.#deadline, () => this.#continue())
+    this.#admission = new Admission(content.topic, plan.bulk, this.#deadline, () => this.#continue())
     if (plan.bulk !== undefined) this.#stall = new Stall(this.#deadline.timeoutMs)
-  }
-
-  /** Takes over from a slot, whose first attempt is in flight. */
-  static inFlight(
-    sender: Sender,
-    content: SendContent,
-    plan: SendPlan,
-    slot: Slot,
-    waiter: Waiter,
-    address: string,
-    spentMs: number
-  ): Send {
-    const { mq, binding, serial } = slot
-    const mode = typeof waiter === 'function' ? 'promise' : 'callback'
-    const send = new Send(sender, content, plan, mode, waiter, Destination.at(sender, mq, binding), spentMs)
-    send.serial = serial || sender.nextSerial()
-    send.#charge = slot.charge
-    send.#stage = 'inFlight'
-    send.#attemptStartMs -= spentMs
-    send.#firstAttemptMs = send.#attemptStartMs
-    send.#attemptAddress = address
-    send.#admission.window = sender.instance.windows.of(address)
-    send.#deadline.beginAttempt()
-    if (serial !== 0) send.#countedBy = sender.sendQueues.of(mq)
-    if (plan.signal !== undefined) listenToAbort(plan.signal, send)
-    return send
   }
 
   get isEnded(): boolean {
@@ -191,26 +166,21 @@ export class Send implements QueuedSend, AbortListener {
 
   get address(): string | undefined {
     if (this.#stage === 'route' || this.#stage === 'anyBroker') return undefined
-    return this.#sender.instance.routes.masterAddress(this.#place.brokerName)
-  }
-
-  get key(): string | undefined {
-    return keyOf(this.#content)
+    return this.#batcher.master.address
   }
 
   get turnKeys(): SendContent['turnKeys'] {
     return turnKeysOf(this.#content)
   }
 
-  get needsTurn(): boolean {
-    return this.#place.mq !== undefined && this.#sender.needsTurn(this.#content, this.address ?? '')
+  /** Compressed bodies go one at a time, so on a long link a burst with one key would time out. */
+  get mayGo(): boolean {
+    return this.address === this.#attemptAddress && !this.#becomesOverdue
   }
 
-  mayJoin(list: AutoList): boolean {
-    return this.#wouldJoin(list, this.#content)
-  }
-
-  begin(): void {
+  /** @param serial its place in the order of the calls, if it has one already */
+  begin(serial = 0): void {
+    this.serial = serial
     const { backPressure } = this.#sender
     const { signal } = this.#plan
     this.#isBeginning = true
@@ -222,6 +192,21 @@ export class Send implements QueuedSend, AbortListener {
     else if (backPressure.wait(this)) this.#watch()
     else this.#fail(backPressure.busy('was rejected'))
     this.#isBeginning = false
+  }
+
+  /** Takes over from a position in a batch, whose first attempt has begun. */
+  takeOver(serial: number, charge: Charge, address: string): void {
+    const { signal } = this.#plan
+    this.serial = serial
+    this.#charge = charge
+    this.#stage = 'inFlight'
+    this.#attemptStartMs -= this.#deadline.spentMs
+    this.#firstAttemptMs = this.#attemptStartMs
+    this.#attemptAddress = address
+    this.#admission.window = this.#sender.instance.windows.of(address)
+    this.#deadline.beginAttempt()
+    if (!this.#place.mayMove) this.#countedBy = this.#sendQueue = this.#place.queue
+    if (signal !== undefined) listenToAbort(signal, this)
   }
 
   /** Back-pressure has admitted it. */
@@ -237,28 +222,29 @@ export class Send implements QueuedSend, AbortListener {
 
   prepare(): boolean {
     if (this.#stage === 'anyBroker' || this.#isStopped || this.#isStalled()) return true
-    if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
-    const judgesRetry = this.isOvertaken || this.isBulk
-    const missing = findMissing(this.#sender, this.#content, this.#place.mq, judgesRetry, () => this.#lookupMs)
-    if (missing === undefined) {
+    const wait = this.#currentWait()
+    if (wait === 'compression') return this.#compress() && this.prepare()
+    const lookUp = lookupFor(wait, this.#sender, this.#content.topic, this.#place)
+    if (lookUp === undefined) {
       this.#lookup = undefined
-      if (this.#becomesOverdue) this.#content = { ...this.#content, isOverdue: true }
-      return this.#stage === 'route' || this.#isAdmitted()
+      // One that will not be attempted goes at once, to fail.
+      if (this.#stage === 'route' || this.#isGivenUp) return true
+      if (this.#becomesOverdue) this.#content = this.#content.with({ isOverdue: true })
+      return this.#admission.ask(wait, wait && limitOf(wait, this.mode, this.#plan), this.#batcher, this.#content)
     }
     // The lookup has failed. The send is dispatched anyway, because `dispatch()` handles the error of the lookup.
     if (this.#lookup !== undefined) return true
     this.#lookup = 'pending'
     this.#attemptStartMs = timers.now()
-    missing().then(
+    lookUp(this.#lookupMs).then(
       () => this.#lookedUp(undefined),
       (error: unknown) => this.#lookedUp(asRocketMQError(error))
     )
     return false
   }
 
-  dispatch(isProbe: boolean, joined?: AutoList): void {
-    this.list = undefined
+  dispatch(isProbe: boolean): void {
     const failure = this.#lookup === 'pending' ? undefined : this.#lookup
     this.#lookup = undefined
     if (this.keepsPlace && this.#sendQueue !== undefined) this.#countedBy ??= this.#sendQueue
@@ -268,8 +254,40 @@ export class Send implements QueuedSend, AbortListener {
     else if (this.#isStalled()) this.#onTimeout()
     else if (this.#stage === 'route') this.#routeFound(failure)
     else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode, this.#attempts!))
-    else if (failure === undefined) this.#attempt(joined)
+    else if (failure === undefined) this.#attempt()
     else this.onFailed(failure, 'notSent')
+  }
+
+  go(): void {
+    const { content } = this.#turn!
+    if (this.#isStopped) return this.#fail(this.#plan.bulk!.failure!)
+    if (this.#isOutOfTime) return this.#onTimeout()
+    this.#guarded(() => this.#transmit(content, false))
+    // It has only waited for the requests from before its broker was known to keep the order.
+    if (!this.#batcher.master.mayReorder) this.#endTurn()
+  }
+
+  recall(): void {
+    if (this.isEnded) return
+    this.#stage = 'queued'
+    this.#admission.attemptEnded(false)
+    this.#sendQueue = this.#place.queue
+    this.#watch()
+    this.#sendQueue.enter(this)
+    this.#uncount(false)
+  }
+
+  /** It was taken out of a list that has not left. */
+  onHeld(): void {
+    if (!this.isEnded) this.#stage = 'held'
+  }
+
+  /** Its attempt is on its way to the connection. */
+  onLeft(): void {
+    if (this.isEnded) return
+    this.#stage = 'inFlight'
+    this.#attemptStartMs = timers.now()
+    if (this.mode === 'oneway') void SOON.then(() => this.#releaseOnceSubmitted())
   }
 
   leaveSendQueue(): void {
@@ -290,9 +308,9 @@ export class Send implements QueuedSend, AbortListener {
   }
 
   /** Its attempt was part of this list. A broker recognizes a retry only if it has the born time that was stored. */
-  noteList({ mq, bornTimestampMs }: AutoList): void {
-    this.#place.mq = mq
-    if (bornTimestampMs !== this.#content.bornTimestampMs) this.#content = { ...this.#content, bornTimestampMs }
+  noteList(mq: MessageQueue, bornTimestampMs: number): void {
+    if (mq !== this.#place.mq) this.#place.moveTo(mq)
+    if (bornTimestampMs !== this.#content.bornTimestampMs) this.#content = this.#content.with({ bornTimestampMs })
   }
 
   /** Its automatic list was not stored, because of the other messages in it. This uses up no retry. */
@@ -301,9 +319,10 @@ export class Send implements QueuedSend, AbortListener {
     this.#attemptAgain(this.#place.mq!, error)
   }
 
-  /** Its time is over, but its request goes on for the other sends in it. */
+  /** Its time is over, but its list goes on for the other sends in it. */
   expire(): void {
     if (this.isEnded) return this.#uncount(false)
+    if (this.#stage === 'held') return this.#onTimeout()
     const error = unansweredError(this.#attemptAddress, this.#deadline.timeoutMs)
     this.#record(error, 'unknown')
     this.#giveUp()
@@ -376,34 +395,38 @@ export class Send implements QueuedSend, AbortListener {
   }
 
   get #batcher(): BrokerBatcher {
-    return this.#sender.batcherOf(this.#place.brokerName)
+    return this.#place.batcher
   }
 
   get #quotas(): QuotaWaits {
     return this.#batcher.quotas
   }
 
-  /** A one-way send that takes a turn asks for a response too, because nothing else could end that turn. */
-  get #getsResponse(): boolean {
-    return this.mode !== 'oneway' || this.needsTurn
+  get #needsTurn(): boolean {
+    return this.turnKeys !== undefined && this.#place.mq !== undefined && this.#batcher.master.mayReorder
   }
 
-  /** Compressed bodies go one at a time, so on a long link a burst with one key would time out. */
+  /** A one-way send that takes a turn asks for a response too, because nothing else could end that turn. */
+  get #getsResponse(): boolean {
+    return this.mode !== 'oneway' || this.#needsTurn
+  }
+
+  get #hasIdleTimeout(): boolean {
+    return this.isBulk || this.mode === 'oneway'
+  }
+
+  get #isOutOfTime(): boolean {
+    return !this.#hasIdleTimeout && this.#deadline.isOver
+  }
+
   get #becomesOverdue(): boolean {
     const { sysFlag, labels, isOverdue } = this.#content
-    if (sysFlag === 0 || labels === undefined || isOverdue === true) return false
-    return this.#deadline.totalMs > this.#deadline.timeoutMs * OVERDUE_SHARE && this.needsTurn
+    if (sysFlag === 0 || labels === undefined || isOverdue) return false
+    return this.#deadline.totalMs > this.#deadline.timeoutMs * OVERDUE_SHARE && this.#needsTurn
   }
 
   get #goesAlone(): boolean {
     return this.#refusedIn !== undefined && this.#refusedIn.brokerName === this.#place.brokerName
-  }
-
-  #wouldJoin(list: AutoList, content: SendContent): boolean {
-    if (this.#goesAlone) return false
-    // The retry of a message that may be stored is a request of its own.
-    if (this.#attempts?.mayBeStored === true || this.#plan.unusualFields !== undefined) return false
-    return wouldJoin(this.#batcher, list, content, this.address ?? '', this.#deadline.timeoutMs, this.isBulk)
   }
 
   /** Whether an earlier send of its bulk has failed. */
@@ -411,25 +434,25 @@ export class Send implements QueuedSend, AbortListener {
     return this.#plan.bulk?.hasFailedBefore(this.serial) === true
   }
 
-  /** One that will not be attempted goes at once, to fail. */
-  #isAdmitted(): boolean {
-    if (this.#isGivenUp) return true
-    const address = this.address!
-    const { quotas, listSupport } = this.#batcher
-    const firstGate = this.mode === 'oneway' ? undefined : listSupport.closedGate(address, this.#content)
-    return this.#admission.ask(this.#sender.instance.windows.of(address), quotas, firstGate)
+  /** What it waits for now, apart from what its send queue decides. */
+  #currentWait(): Wait | undefined {
+    const stage = this.#stage
+    if (stage === 'room' || stage === 'type') return stage
+    if (stage === 'route') return this.#sender.table.get(this.#content.topic) === undefined ? 'route' : undefined
+    if (stage === 'anyBroker') return 'master'
+    if (stage === 'held') return 'key'
+    const wait = waitOf(this.#sender, this.#content, this.#plan, this.mode, this.#place)
+    return this.#isCompressing && wait !== 'master' ? 'compression' : wait
   }
 
   /** Whether the attempt that it has waited for must not be made after all, because of what has happened meanwhile. */
   get #isGivenUp(): boolean {
     if (this.#situation === undefined) return false
-    const broker = this.#sender.instance.features.of(this.address!)
-    const mayReorder = this.isOvertaken && !this.#attempts!.precedesLaterSends(broker)
     const isPaced = this.#isPacedBy(this.#attempts!.last.error)
     // A stream that stops waiting for its quota at a shutdown has no time left for it.
     const leftMs = this.#situation.isPaced && !isPaced ? 0 : this.#situation.leftMs
     if (this.#wouldBeCutOff) return true
-    return decide({ ...this.#situation, mayReorder, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
+    return decide({ ...this.#situation, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
   }
 
   /** Whether its timeout would probably end a repeat in flight, which turns a certain refusal into an unknown outcome. */
@@ -491,16 +514,20 @@ export class Send implements QueuedSend, AbortListener {
     return attemptTimeoutMs(this.#sender.settings, this.mode, this.#place, this.#attempts?.limited ?? 0, leftMs)
   }
 
-  #compress(): void {
+  /** Returns whether that is done. Otherwise it continues when it is. */
+  #compress(): boolean {
     const { body, sysFlag, compress } = this.#content
-    if (!compress || this.#isCompressing) return
+    if (!compress || this.#isCompressing) return !compress
     let compressed: Buffer | Promise<Buffer>
     try {
       compressed = this.#sender.compressor.compress(compressionTypeOf(sysFlag), bodyBytes(body), () => this.isEnded)
     } catch (error) {
       compressed = Promise.reject(error)
     }
-    if (Buffer.isBuffer(compressed)) return this.#compressed(compressed)
+    if (Buffer.isBuffer(compressed)) {
+      this.#compressed(compressed)
+      return true
+    }
     this.#isCompressing = true
     compressed
       .then(result => this.#compressed(result))
@@ -508,6 +535,7 @@ export class Send implements QueuedSend, AbortListener {
         () => this.#continue(),
         (error: unknown) => this.#fail(asRocketMQError(error))
       )
+    return false
   }
 
   #compressed(body: Buffer): void {
@@ -530,7 +558,7 @@ export class Send implements QueuedSend, AbortListener {
   #typeFound(keepsPriority: boolean): void {
     if (this.isEnded) return
     this.#dropsPriority = !keepsPriority
-    if (!keepsPriority) this.#content = { ...this.#content, priority: undefined }
+    if (!keepsPriority) this.#content = this.#content.with({ priority: undefined })
     this.#findQueue()
   }
 
@@ -571,11 +599,9 @@ export class Send implements QueuedSend, AbortListener {
   }
 
   #enterFirst(mq: MessageQueue): void {
-    this.serial = this.#sender.nextSerial()
+    if (this.serial === 0 || this.#stage === 'route') this.serial = this.#sender.nextSerial()
     this.#stall?.end()
-    this.#place.mq = mq
-    // The addon compresses no body in a list.
-    if (this.#content.labels !== undefined && this.needsTurn) this.#compress()
+    this.#place.moveTo(mq)
     if (this.#sender.crowdsOutOthers(this.#place, this.#plan)) this.#turnAway()
     else this.#enter(mq)
   }
@@ -591,95 +617,113 @@ export class Send implements QueuedSend, AbortListener {
   }
 
   #enter(mq: MessageQueue): void {
-    this.#place.mq = mq
+    this.#place.moveTo(mq)
     this.#stage = 'queued'
     this.#attemptStartMs = timers.now()
-    this.#sendQueue = this.#sender.sendQueues.of(mq)
+    this.#sendQueue = this.#place.queue
     this.#sendQueue.enter(this)
     if (this.#stage === 'queued') this.#watch()
   }
 
-  #attempt(joined: AutoList | undefined): void {
-    const sender = this.#sender
-    const { topic, batch, deduplicationIds } = this.#content
-    const { brokerName } = this.#place
-    const mq = this.#place.mq!
-    const address = this.address!
-    const features = sender.instance.features.of(address)
+  #attempt(): void {
     if (this.#isGivenUp) return this.#giveUp()
-    const unsupported = features && this.#unsupportedBy(features)
-    if (unsupported !== undefined) return this.#attemptFailed(unsupported, 'notSent')
-    if (deduplicationIds !== undefined && features?.brokerIgnoresUnknown === true) {
-      return this.#fail(noDeduplicationError(brokerName, topic))
-    }
-    // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
-    if (isLiteHalf(this.#content) && features?.isOwn !== true) {
-      return this.#fail(noLiteTransactionsError(brokerName, topic))
-    }
-    if (batch) this.#batcher.listSupport.warnIfLossy(features)
-    // As in Java, the trace times each attempt of a send with a promise.
-    if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
-    const hasIdleTimeout = this.isBulk || this.mode === 'oneway'
-    if (hasIdleTimeout && this.#attempts === undefined) this.#deadline.renew()
-    const leftMs = this.#deadline.beginAttempt()
-    if (leftMs <= 0 && !hasIdleTimeout) return this.#onTimeout()
+    const objection = objectionOf(this.#content, this.#plan, this.#place)
+    if (objection?.isFinal === true) return this.#fail(objection.error)
+    if (objection !== undefined) return this.#attemptFailed(objection.error, 'notSent')
+    if (this.#isOutOfTime) return this.#onTimeout()
+    this.#attemptAddress = this.address!
+    this.#guarded(() => {
+      const content = this.#observed()
+      // A hook may have aborted it.
+      if (this.isEnded) return
+      const isListed = this.#isListed(content)
+      if (isListed || this.#takeTurn(content)) this.#transmit(content, isListed)
+    })
+  }
+
+  #guarded(attempt: () => void): void {
     try {
-      this.#transmit(mq, address, hasIdleTimeout ? this.#deadline.timeoutMs : leftMs, joined)
+      attempt()
     } catch (error) {
       this.endAttemptWith(asRocketMQError(error), 'notSent')
     }
   }
 
-  /** Why this broker must not get it, although another one of its topic might. */
-  #unsupportedBy(features: Features): RocketMQError | undefined {
-    const { topic, timer, batch } = this.#content
-    const { bulk } = this.#plan
-    if (timer && !features.hasTimers) return noTimersError(this.#place.brokerName, topic)
-    if (!batch || bulk === undefined || this.#batcher.listSupport.allows(features, bulk)) return undefined
-    return new UnsafeListError(this.#place.brokerName, topic)
+  /** The content of the next attempt, which hooks may have changed. */
+  #observed(): SendContent {
+    const to = this.#sender.instance.sendAddress(this.#attemptAddress)
+    const observed = this.#plan.observer?.attempt(this.#place.mq!, to, this.#content) ?? this.#content
+    const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
+    return content.batch ? this.#batcher.listSupport.fitted(content) : content
   }
 
-  #transmit(mq: MessageQueue, address: string, leftMs: number, joined: AutoList | undefined): void {
+  /** The retry of a message that may be stored is a request of its own. */
+  #isListed(content: SendContent): boolean {
+    const isUnusual = this.#attempts?.mayBeStored === true || this.#plan.unusualFields !== undefined
+    return !isUnusual && !this.#goesAlone && this.#getsResponse && this.#batcher.isListed(content)
+  }
+
+  /** Returns whether the attempt may leave now. Otherwise it waits for {@link go}. */
+  #takeTurn(content: SendContent): boolean {
+    const { queue } = this.#place
+    if (!this.#batcher.takesTurn(queue, content)) return true
+    const turn = new Turn(this)
+    this.#turn = { turn, queue, content }
+    for (const key of [this.turnKeys!].flat()) queue.turns.add(turn, key)
+    if (turn.blockers === 0) return true
+    this.#stage = 'held'
+    this.#watch()
+    return false
+  }
+
+  #endTurn(): void {
+    const taken = this.#turn
+    this.#turn = undefined
+    taken?.queue.turns.end(taken.turn)
+  }
+
+  #transmit(content: SendContent, isListed: boolean): void {
     const sender = this.#sender
-    const { observer, unusualFields, bulk, signal } = this.#plan
-    const observed = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content) ?? this.#content
-    // A hook may have aborted it.
-    if (this.isEnded) return
-    const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
-    // A hook may have changed the message, or closed the list with a send of its own.
-    if (joined !== undefined && observer !== undefined && !this.#wouldJoin(joined, content)) return this.#waitForTurn()
-    const outlivesSend = this.#isProbe && bulk === undefined && leftMs < MIN_PROBE_MS
-    const requestMs = this.#attemptTimeoutMs(outlivesSend ? MIN_PROBE_MS : leftMs)
-    const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
-    const transitMs = bulk === undefined ? Math.min(requestMs, MAX_TRANSIT_MS) : MAX_BULK_TRANSIT_MS
+    const batcher = this.#batcher
+    const attempt = this.#beginAttempt(content)
+    const unusual = this.#unusualFields(attempt.requestMs)
+    const send = this.#getsResponse ? this : undefined
+    this.#admission.attemptBegan(this.#quotas)
+    this.#stage = isListed ? 'held' : 'inFlight'
+    if (isListed) return batcher.write(attempt, true)
+    const isAlone = sender.instance.remoting.hasHooks || needsOwnRequest(sender, content, unusual)
+    if (isAlone) sendAlone(sender, send, attempt, unusual)
+    else if (send === undefined) batcher.writeOneway(this.#place, content)
+    else batcher.write(attempt, false)
+    if (send === undefined) batcher.afterCompression(() => this.#end(undefined, undefined))
+    else this.onLeft()
+  }
+
+  /** Starts the time of an attempt. */
+  #beginAttempt(content: SendContent): Attempt {
+    const { mode, serial } = this
+    const deadline = this.#deadline
+    // As in Java, the trace times each attempt of a send with a promise.
+    if (!deadline.isUntouched && mode === 'promise') this.#plan.trace?.restart()
+    if (this.#hasIdleTimeout && this.#attempts === undefined) deadline.renew()
+    const untilDeadlineMs = Math.max(1, deadline.beginAttempt())
+    const leftMs = this.#hasIdleTimeout ? deadline.timeoutMs : untilDeadlineMs
+    const outlivesSend = this.#isProbe && !this.isBulk && leftMs < MIN_PROBE_MS
+    const timeoutMs = outlivesSend ? MIN_PROBE_MS : leftMs
+    if (!outlivesSend) deadline.unwatch()
     this.#attemptStartMs = timers.now()
     this.#firstAttemptMs ??= this.#attemptStartMs
-    const ageMs = Math.ceil(earlierAgeMs + this.#attemptStartMs - this.#firstAttemptMs + transitMs)
-    const unusual = this.#attempts?.mayBeStored === true ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
-    const getsResponse = this.#getsResponse
-    if (!outlivesSend) this.#deadline.unwatch()
-    this.#stage = 'inFlight'
-    this.#attemptAddress = address
-    this.#admission.attemptBegan(this.#quotas)
-    this.list = transmit(sender, getsResponse ? this : undefined, {
-      mq,
-      address,
-      content: this.#goesAlone ? { ...content, labels: undefined } : content,
-      isBulk: bulk !== undefined,
-      signal: this.mode === 'oneway' ? undefined : signal,
-      unusual,
-      timeoutMs: requestMs === leftMs ? this.#deadline.timeoutMs : undefined,
-      requestMs,
-      mayMove: this.#place.mayMove
-    })
-    if (!getsResponse) this.#batcher.afterCompression(() => this.#end(undefined, undefined))
-    else if (this.mode === 'oneway') void SOON.then(() => this.#releaseOnceSubmitted())
+    const requestMs = this.#attemptTimeoutMs(timeoutMs)
+    return { recipient: this, content, plan: this.#plan, mode, place: this.#place, serial, timeoutMs, requestMs }
   }
 
-  #waitForTurn(): void {
-    this.#watch()
-    this.#sendQueue!.enter(this)
-    this.#uncount(false)
+  /** The retry of a message that may be stored tells the broker how far back to look for it. */
+  #unusualFields(requestMs: number): UnusualFields | undefined {
+    const { unusualFields } = this.#plan
+    if (this.#attempts?.mayBeStored !== true) return unusualFields
+    const transitMs = this.isBulk ? MAX_BULK_TRANSIT_MS : Math.min(requestMs, MAX_TRANSIT_MS)
+    const ageMs = (unusualFields?.retryAgeMs ?? 0) + this.#attemptStartMs - this.#firstAttemptMs!
+    return { ...unusualFields, retryAgeMs: Math.ceil(ageMs + transitMs) }
   }
 
   /** The caller of a one-way send does not wait for the response, and may exit as soon as it is told. */
@@ -717,7 +761,7 @@ export class Send implements QueuedSend, AbortListener {
     const kind = kindOf(error, isListed || (failsOver && suggestsFailover(error)) || this.#isPacedBy(error))
     const recognizesRetry = broker?.isOwn === true || failsOver || this.#content.deduplicationIds !== undefined
     const durationMs = timers.now() - this.#attemptStartMs
-    const attempt = { brokerName, queueId: mq!.queueId, durationMs, error, outcome, kind, broker, recognizesRetry }
+    const attempt = { brokerName, queueId: mq!.queueId, durationMs, error, outcome, kind, recognizesRetry }
     this.#lastAttemptMs = durationMs
     this.#stall?.attemptFailed(error, durationMs, this.#isProbe, this.#admission.window)
     if (mayBeStored(outcome)) this.#place.noteArrival()
@@ -733,8 +777,6 @@ export class Send implements QueuedSend, AbortListener {
     return {
       kind,
       mayDuplicate: attempts.mayDuplicateAt(brokerName),
-      // That shows only once the attempts in flight have ended, so the rule is asked again when its turn has come.
-      mayReorder: false,
       needsPause: recoversSlowly ? attempts.hasTried(brokerName) : attempts.needsPauseAt(brokerName),
       // A quota refuses a list by its timeout, as it does a single send.
       leftMs: (kind === 'overRate' && !isPaced ? this.#deadline : (this.#stall ?? this.#deadline)).leftMs,
@@ -783,14 +825,15 @@ export class Send implements QueuedSend, AbortListener {
     this.#sendQueue = sendQueue
     this.#watch()
     sendQueue.takeBack(this, error, pauses)
-    countedBy?.attemptEnded(this.serial, false)
+    this.#endTurn()
+    countedBy?.attemptEnded(false)
   }
 
   #uncount(isStored: boolean): void {
     const sendQueue = this.#countedBy
-    if (sendQueue === undefined) return
     this.#countedBy = undefined
-    sendQueue.attemptEnded(this.serial, isStored)
+    this.#endTurn()
+    sendQueue?.attemptEnded(isStored)
   }
 
   /** Records the latency of an attempt that ended without a broker fault. */
@@ -804,34 +847,30 @@ export class Send implements QueuedSend, AbortListener {
     this.#deadline.watch(() => this.#onWaitOver(), couldHaveLeft, this.#sender.settings.maxWaitMs)
   }
 
-  /** A timeout has passed. Bulk and one-way sends wait for their turn as long as that takes. */
+  /** A timeout has passed, which is not the limit of every wait. */
   #onWaitOver(): void {
-    const onewayHasBroker = this.mode === 'oneway' && this.#stage === 'queued' && this.address !== undefined
-    // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
-    const isStalled = this.#isStalled() && !this.#sendQueue!.hasAttemptInFlight
-    // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
-    const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
-    const delaysShutdown = this.#sender.isClosing && this.needsTurn && silentMs >= this.#deadline.timeoutMs
-    const keepsWaiting = this.isBulk ? this.#stage !== 'type' && !isStalled : onewayHasBroker && !delaysShutdown
-    if (!keepsWaiting) return this.#onTimeout()
+    if (this.#hasReached(limitOf(this.#currentWait() ?? 'earlier', this.mode, this.#plan))) return this.#onTimeout()
     this.#deadline.renew()
     this.#watch()
     // The window may have stalled.
     this.#continue()
   }
 
+  #hasReached(limit: WaitLimit): boolean {
+    // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
+    if (limit === 'stall') return this.#isStalled() && !this.#sendQueue!.hasAttemptInFlight
+    if (limit !== 'shutdown') return true
+    // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
+    const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
+    return this.#sender.isClosing && this.#needsTurn && silentMs >= this.#deadline.timeoutMs
+  }
+
   #onTimeout(): void {
-    const { instance, backPressure, table } = this.#sender
-    const { topic } = this.#content
-    const { timeoutMs } = this.#deadline
     const cause = this.#sendQueue?.cause
-    if (this.#stage === 'room') this.#fail(backPressure.busy(`waited ${timeoutMs} ms under back-pressure`))
-    else if (this.#stage === 'type' && table.get(topic) !== undefined) this.#fail(unknownTypeError(topic, timeoutMs))
-    else if (cause !== undefined) this.giveUp(cause)
-    else if (this.#attempts !== undefined) this.#giveUp()
-    else if (this.#sendQueue?.isKeyInFlight(this) === true)
-      this.#fail(turnError(topic, this.#place.brokerName, timeoutMs))
-    else this.#fail(unsentError(instance, topic, this.#place.mq, timeoutMs))
+    if (cause !== undefined) return this.giveUp(cause)
+    if (this.#attempts !== undefined) return this.#giveUp()
+    const wait = this.#currentWait() ?? 'earlier'
+    this.#fail(errorOf(wait, this.#sender, this.#content.topic, this.#place, this.#deadline.timeoutMs))
   }
 
   /** Completes the send without another attempt. */
@@ -862,7 +901,7 @@ export class Send implements QueuedSend, AbortListener {
     if (signal !== undefined) stopListening(signal, this)
     this.#sender.ended(this.#chargedBytes, this.#charge)
     this.#notify(error, result)
-    this.#sendQueue?.ended(this)
+    this.#sendQueue?.advance()
     if (!isInFlight) this.#uncount(false)
   }
 

@@ -1,37 +1,39 @@
 import { AbortedError, asRocketMQError } from '../../errors.js'
+import { invariant, invariants } from '../../invariants.js'
 import { Compressor, isShortBacklog } from '../../message/compressor.js'
 import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import { timers } from '../../timers.js'
 import type { ClientInstance } from '../client-instance.js'
-import { isAdmitted } from './admission.js'
-import { needsOwnRequest } from './attempt.js'
 import type { BackPressure, Charge } from './back-pressure.js'
-import type { Bulk } from './bulk.js'
-import { keyOf, toKeep, turnKeysOf } from './content.js'
-import { DroppedOneways } from './dropped-oneways.js'
-import { SendQueues } from './send-queues.js'
-import { ListHeaders } from './list-headers.js'
+import { MAX_SMALL_BODY_BYTES } from './batch.js'
 import { BrokerBatcher } from './broker-batcher.js'
+import type { Bulk } from './bulk.js'
+import { type SendContent, toKeep, turnKeysOf } from './content.js'
 import { Destination } from './destination.js'
+import { DroppedOneways } from './dropped-oneways.js'
+import { objectionOf } from './objections.js'
+import { needsOwnRequest } from './own-request.js'
 import type { PublishTable } from './publish-table.js'
-import { RetryTimer } from './retry-timer.js'
+import { QueueTypes } from './queue-types.js'
 import type { SendResult } from './result.js'
 import { type SendMode, attemptTimeoutMs } from './retries.js'
+import { RetryTimer } from './retry-timer.js'
+import { SendQueues } from './send-queues.js'
 import { Send } from './send.js'
-import type { ListSettings, ResultListener, SendContent, SendPlan, SendSettings } from './types.js'
+import type { ListSettings, ResultListener, SendPlan, SendSettings } from './types.js'
 import { type Waiter, fulfil, newPromise, takeResolve } from './waiter.js'
-
-/** A larger body is not kept twice while it is in flight, by its caller and by its batch. */
-const MAX_SMALL_BODY_BYTES = 64 * 1024
+import { waitForQueue, waitOf } from './waits.js'
 
 /**
  * The path of every send: of producers, of `Admin`, and of the consumers' retries and traces. internals/client.md has
- * its diagram. A send goes straight into the batch for its broker. One that has to wait becomes a {@link Send} first.
+ * its diagram. A send is a position in a batch, or else a {@link Send}: if it has to wait, has failed, or needs a
+ * request of its own.
  */
 export class Sender {
   readonly retryTimer = new RetryTimer()
   readonly sendQueues = new SendQueues(this.retryTimer)
-  readonly listHeaders = new ListHeaders(this)
+  readonly queueTypes = new QueueTypes(this)
   readonly compressor: Compressor
   /** The brokers that have got one-way sends. */
   readonly onewayAddresses = new Set<string>()
@@ -71,46 +73,45 @@ export class Sender {
   ): Promise<SendResult | undefined> | undefined {
     checkNotAborted(content, plan)
     const place = new Destination(this)
-    const address = this.#findFreeWay(content, plan, mode, place)
+    if (waitForQueue(this, content, plan, mode) === undefined) {
+      place.moveTo(place.first(this.table.get(content.topic)!, plan, content))
+      // The selector may have aborted it.
+      if (plan.choose !== undefined) checkNotAborted(content, plan)
+    }
     const promise = callback === undefined ? newPromise() : undefined
     const waiter = callback ?? takeResolve()
     this.#unfinished++
-    if (address === undefined) {
+    if (place.mq === undefined || this.#needsState(content, plan, mode, place)) {
       new Send(this, toKeep(content, plan), plan, mode, waiter, place).begin()
       return promise
     }
-    const serial = place.mayMove ? 0 : this.nextSerial()
-    const sendQueue = plan.observer === undefined ? undefined : this.sendQueues.of(place.mq!)
-    const isBlocked = sendQueue?.block() === true
     try {
-      this.#write(this.#observed(content, plan, place, address), plan, mode, waiter, place, address, serial)
+      if (plan.observer === undefined) this.#write(content, plan, mode, waiter, place, this.nextSerial())
+      else this.#writeObserved(content, plan, mode, waiter, place)
     } catch (thrown) {
       const error = asRocketMQError(thrown)
       plan.observer?.ended(error, undefined)
       this.#leave()
       throw error
-    } finally {
-      if (isBlocked) sendQueue.unblock()
     }
     return promise
   }
 
   /** Whether a send waits for its compressed body. Otherwise the addon compresses that with the rest of its batch. */
-  compressesFirst(content: SendContent, { observer, unusualFields }: SendPlan, mode: SendMode): boolean {
+  compressesFirst(
+    content: SendContent,
+    { observer, unusualFields }: SendPlan,
+    mode: SendMode,
+    batcher?: BrokerBatcher
+  ): boolean {
     if (!content.compress) return false
+    // It may have to go into a list with the later sends of its key, and the addon compresses no body in a list.
+    if (content.labels !== undefined && turnKeysOf(content) !== undefined && batcher?.master.mayReorder) return true
     const isSeen = observer?.hasHooks === true || needsOwnRequest(this, content, unusualFields)
     if (isSeen || mode === 'oneway' || content.bodyBytes > MAX_SMALL_BODY_BYTES) return true
     // A batch holds up all later ones to its broker, and its wait counts as time of the request.
     const { compressType, compressLevel, sendMsgMaxTimeoutPerRequest } = this.settings
     return sendMsgMaxTimeoutPerRequest >= 0 || !isShortBacklog(compressType, compressLevel, this.backPressure.bytes)
-  }
-
-  /** Whether a send has to wait for the earlier ones with its key, because only our broker keeps their order. */
-  needsTurn(content: SendContent, address: string): boolean {
-    if (turnKeysOf(content) === undefined) return false
-    const { features } = this.instance
-    // While a connection is replaced, only a broker that checks the order is trusted to be the same again.
-    return (features.of(address)?.isOwn ?? features.latest(address)?.checksOrder) !== true
   }
 
   /** Whether `autoBatch: true` applies to a send. */
@@ -130,9 +131,8 @@ export class Sender {
 
   /** Whether all brokers of a topic are known to be this package's. */
   hasOnlyOwnBrokers(topic: string): boolean {
-    const { features, routes } = this.instance
     const names = this.#brokersOf(topic)
-    return names.length > 0 && names.every(name => features.latest(routes.masterAddress(name) ?? '')?.isOwn === true)
+    return names.length > 0 && names.every(name => this.batcherOf(name).master.latest?.isOwn === true)
   }
 
   /** The sends for a master that takes none get only half of back-pressure's room, or they would stop all others. */
@@ -177,6 +177,22 @@ export class Sender {
     if (this.#unfinished > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
+  /** Its connections are closed, which ends every request. Under test, nothing may be left of any send. */
+  checkClosed(): void {
+    if (!invariants.isStrict) return
+    timers.setImmediate(() => {
+      // A shutdown that was aborted leaves sends that wait for compression or for their timeout.
+      if (this.#unfinished > 0) return
+      invariant(this.backPressure.isEmpty, 'back-pressure counts nothing after the last send')
+      invariant(this.sendQueues.areIdle, 'send queues and turns are empty after the last send')
+      invariant(
+        [...this.#batchers.values()].every(({ isIdle }) => isIdle),
+        'batches and slabs end with the last send'
+      )
+      invariant(this.instance.windows.areEmpty, 'the windows of closed connections are empty')
+    })
+  }
+
   #brokersOf(topic: string): string[] {
     return [...new Set(this.table.get(topic)?.messageQueues.map(mq => this.table.brokerNameOf(mq)))]
   }
@@ -185,90 +201,48 @@ export class Sender {
     if (--this.#unfinished === 0) this.#onIdle?.()
   }
 
-  /**
-   * The master that a new send can go to now; undefined if it has to wait. Either way, `place` may have got its queue.
-   */
-  #findFreeWay(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): string | undefined {
-    if (plan.keepsPriority !== undefined || this.backPressure.isFullFor(mode)) return undefined
-    // Only `transmit` finds out whether RPC hooks see a send in a list or by itself.
-    if (this.instance.remoting.hasHooks || needsOwnRequest(this, content, plan.unusualFields)) return undefined
-    if (this.compressesFirst(content, plan, mode)) return undefined
-    const info = this.routeOf(content.topic)
-    if (info === undefined) return undefined
-    place.mq = place.first(info, plan, content)
-    const address = this.instance.routes.masterAddress(place.brokerName)
-    if (address === undefined || !this.#takesAsItIs(address, content)) return undefined
-    if (this.crowdsOutOthers(place, plan)) return undefined
-    const { features, windows } = this.instance
-    const { bulk } = plan
-    if (bulk !== undefined && features.of(address) === undefined) return undefined
-    const window = windows.of(address)
-    if (bulk !== undefined) bulk.window = window
-    const { quotas, listSupport } = this.batcherOf(place.brokerName)
-    if (!isAdmitted(window, quotas, content.topic, mode, bulk !== undefined)) return undefined
-    if (listSupport.closedGate(address, content) !== undefined) return undefined
-    const keepsPlace = mode !== 'oneway' && !place.mayMove
-    return this.sendQueues.of(place.mq).lets(address, keepsPlace, turnKeysOf(content) !== undefined)
-      ? address
-      : undefined
+  /** Whether a new send that has its queue cannot be only a position in a batch. */
+  #needsState(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): boolean {
+    if (waitOf(this, content, plan, mode, place) !== undefined || this.crowdsOutOthers(place, plan)) return true
+    // Only a `Send` finds out whether RPC hooks see it in a list or by itself.
+    if (this.instance.remoting.hasHooks || needsOwnRequest(this, content, plan.unusualFields)) return true
+    return objectionOf(content, plan, place) !== undefined
   }
 
-  /** Whether enough is known of the broker: that it keeps the order of a key, has timers, or how it takes lists. */
-  #takesAsItIs(address: string, content: SendContent): boolean {
-    const { timer, liteTopic, batch } = content
-    const { features } = this.instance
-    if (this.needsTurn(content, address)) return false
-    if (liteTopic !== undefined) return features.of(address)?.isOwn === true
-    if (content.deduplicationIds !== undefined && features.of(address)?.brokerIgnoresUnknown !== false) return false
-    if (timer) return features.of(address)?.hasTimers === true
-    if (!batch && !this.isAutoBatched(content)) return true
-    const broker = features.of(address)
-    if (broker === undefined) return false
-    if (batch) return broker.lists === 'safe' && !broker.copiesListHeader
-    return !this.listHeaders.lacksQueueType(address, content.topic)
-  }
-
-  #observed(content: SendContent, plan: SendPlan, { mq }: Destination, address: string): SendContent {
-    if (plan.observer === undefined && plan.choose === undefined) return content
-    const observed = plan.observer?.attempt(mq!, this.instance.sendAddress(address), content) ?? content
-    // A hook or the selector may have aborted it.
-    checkNotAborted(content, plan)
-    return observed
+  #writeObserved(content: SendContent, plan: SendPlan, mode: SendMode, waiter: Waiter, place: Destination): void {
+    const { queue, batcher } = place
+    const serial = this.nextSerial()
+    const isBlocked = queue.block()
+    try {
+      const observed = plan.observer!.attempt(place.mq!, this.instance.sendAddress(batcher.master.address!), content)
+      // A hook may have aborted it, or have given it a property with which it needs a turn of its own.
+      checkNotAborted(content, plan)
+      const needsOwnTurn = batcher.takesTurn(queue, observed) && !batcher.isListed(observed)
+      if (needsOwnTurn) new Send(this, toKeep(content, plan), plan, mode, waiter, place).begin(serial)
+      else this.#write(observed, plan, mode, waiter, place, serial)
+    } finally {
+      if (isBlocked) queue.unblock()
+    }
   }
 
   #write(
-    content: SendContent,
+    given: SendContent,
     plan: SendPlan,
     mode: SendMode,
-    waiter: Waiter,
+    recipient: Waiter,
     place: Destination,
-    address: string,
     serial: number
   ): void {
-    const mq = place.mq!
-    const batcher = this.batcherOf(place.brokerName)
+    const { batcher } = place
+    const content = given.batch ? batcher.listSupport.fitted(given) : given
     if (mode === 'oneway') {
-      batcher.writeOneway(address, mq, content)
-      return this.#endOneway(batcher, plan, waiter)
+      batcher.writeOneway(place, content)
+      return this.#endOneway(batcher, plan, recipient)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
     const requestMs = attemptTimeoutMs(this.settings, mode, place, 0, timeoutMs)
-    const terms = {
-      address,
-      timeoutMs,
-      requestMs,
-      isBulk: plan.bulk !== undefined,
-      hasAllTime: requestMs === timeoutMs
-    }
-    const slot = batcher.write(terms, mq, place.mayMove, content)
-    slot.follow(waiter, plan)
-    slot.binding = place.binding
-    slot.charge = this.admit(content.bodyBytes, content)
-    slot.serial = serial
-    const isReadBack = !content.batch && content.turnKeys === undefined && content.bodyBytes <= MAX_SMALL_BODY_BYTES
-    if (!isReadBack) slot.content = toKeep(content, plan)
-    if (serial !== 0) this.sendQueues.of(mq).attemptBegan(serial, keyOf(content), address)
-    batcher.commit(slot)
+    if (plan.bulk !== undefined) plan.bulk.window = batcher.master.window
+    batcher.write({ recipient, content, plan, mode, place, serial, timeoutMs, requestMs }, batcher.isListed(content))
   }
 
   /** It ends when the connection has it, because its caller may then exit. */

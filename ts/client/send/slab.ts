@@ -35,6 +35,10 @@ export class Slabs {
   readonly #held = new Set<Slab>()
   #current: Slab | undefined
 
+  get isEmpty(): boolean {
+    return this.#held.size === 0
+  }
+
   /** A slab with this much room for a new batch. All earlier batches must have been submitted. */
   hold(holder: SlabHolder, bytes: number): Slab {
     if (this.#current?.hasRoom(bytes) !== true) {

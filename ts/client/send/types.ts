@@ -1,9 +1,9 @@
 import type { RocketMQError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { UnusualFields } from '../../remoting/send-header.js'
-import type { SendFields } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { Bulk } from './bulk.js'
+import type { SendContent } from './content.js'
 import type { SendResult } from './result.js'
 
 /** The options of a producer that its sends follow. `ProducerOptions` describes them. */
@@ -40,36 +40,6 @@ export interface ListSettings {
   readonly maxKeyedBytes: number
   readonly maxMessages: number
   readonly maxDelayMs: number
-}
-
-/** What the header of a list repeats of its messages. */
-export interface Labels {
-  readonly tags: string | undefined
-  readonly keys: string | undefined
-  readonly waitStoreMsgOK: boolean
-}
-
-/** The payload of a send, and its ids. */
-export interface SendContent extends SendFields {
-  readonly topic: string
-  /** The parts of the request's unique id (`uniqueId()`). A list has one beside those of its messages. */
-  readonly idHead: string
-  readonly idCount: number
-  /** The value of `SendResult.msgId`, if that is not this id. A list has those of its messages, separated by commas. */
-  readonly msgIds: string | undefined
-  /** Set if it may go into an automatic list. */
-  readonly labels: Labels | undefined
-  /** Whether it is delayed by a duration or until a time, not by a delay level. */
-  readonly timer: boolean
-  readonly liteTopic: string | undefined
-  /** Of a batch, the first that it has. */
-  readonly orderingKey: string | undefined
-  /** The keys whose order it keeps, if that is not its own: those of a batch, or the argument of a hash selector. */
-  readonly turnKeys?: string | readonly string[] | undefined
-  /** Set if its body is compressed, and it has waited so long for its key that it cannot wait for a turn of its own. */
-  readonly isOverdue?: true
-  /** The priority that decides the queue, unless the caller or a key does. */
-  readonly priority: number | undefined
 }
 
 /** Chooses among the queues of a topic; throws when it chooses none of them. */

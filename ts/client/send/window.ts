@@ -63,6 +63,10 @@ export class Window {
     return this.#brokerBytes < MAX_BYTES
   }
 
+  get isEmpty(): boolean {
+    return this.#inFlight === 0
+  }
+
   get bytes(): number {
     return Math.min(this.#linkBytes, this.#brokerBytes)
   }
@@ -128,6 +132,10 @@ export class Windows {
   /** False until a broker says that it is busy, which saves the search for one with room. */
   mayHaveBusy = false
   readonly #byAddress = new Map<string, Window>()
+
+  get areEmpty(): boolean {
+    return [...this.#byAddress.values()].every(window => window.isEmpty)
+  }
 
   of(address: string): Window {
     let window = this.#byAddress.get(address)

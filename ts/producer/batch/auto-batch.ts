@@ -24,15 +24,16 @@ export function listSettings(
 ): ListSettings | undefined {
   const { autoBatch, batchMaxBytes, maxMessageSize } = config
   if (!autoBatch && (given.autoBatch === false || hasRpcHooks)) return undefined
+  // Brokers apply their limit for one message to a list.
+  const largestBytes = Math.min(given.batchMaxBytes ?? MAX_BATCH_BYTES, maxMessageSize)
   return {
     isAutoBatch: autoBatch,
     // Hooks are told the queue of each message, and may be registered at any time.
     get fillsOneQueue() {
       return autoBatch && !hooks.any
     },
-    // Brokers apply their limit for one message to a list.
-    maxBytes: Math.min(batchMaxBytes, maxMessageSize),
-    maxKeyedBytes: Math.min(given.batchMaxBytes ?? MAX_BATCH_BYTES, maxMessageSize),
+    maxBytes: autoBatch ? Math.min(batchMaxBytes, maxMessageSize) : largestBytes,
+    maxKeyedBytes: largestBytes,
     maxMessages: config.batchMaxMessages,
     maxDelayMs: config.batchMaxDelayMs
   }

@@ -8,7 +8,7 @@ import { isLoneSelector } from '../lone-selector.js'
 import type { MessageQueueSelector, SendOptions } from '../types.js'
 import type { SendResult } from '../../client/send/result.js'
 
-/** The option by which a stream or an import passes its {@link Bulk}. Users cannot set it. */
+/** The option by which an import passes its {@link Bulk}. Users cannot set it. */
 const BULK = Symbol('bulk')
 
 /** The options of a send that belongs to `bulk`. */
@@ -28,6 +28,8 @@ export interface SendArguments {
   signal?: AbortSignal
   callback?: ResultListener<SendResult>
   bulk?: Bulk
+  /** Whether the caller may change the body once the call has returned. */
+  isBodyBorrowed?: boolean
   /** The queue of the first attempt, unless something else decides that. */
   chooseFirst?: () => MessageQueue
   keepsFirstQueue?: boolean

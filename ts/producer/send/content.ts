@@ -1,5 +1,4 @@
-import { contentOfList } from '../../client/send/content.js'
-import type { SendContent } from '../../client/send/types.js'
+import { type SendContent, contentOfList } from '../../client/send/content.js'
 import { checkMessage } from '../../client/validators.js'
 import { InvalidArgumentError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
@@ -179,7 +178,7 @@ export function batchContent(messages: readonly Message[], topic: string, config
   const content = contentOfList(outer, config, uniqueIds, ids)
   if (keys === undefined) return content
   const turnKeys = [...keys]
-  return { ...content, orderingKey: turnKeys[0], turnKeys: turnKeys.length === 1 ? turnKeys[0] : turnKeys }
+  return Object.assign(content, { orderingKey: turnKeys[0], turnKeys: turnKeys.length === 1 ? turnKeys[0] : turnKeys })
 }
 
 /** A batch as the single message that hooks see (`common/message/MessageBatch.java`). */

@@ -9,7 +9,8 @@ import { MessageConst } from '../../message/properties.js'
 import { SentProperties } from '../../message/sent-properties.js'
 import { isSpecial } from '../batch/auto-batch.js'
 import type { CommunicationMode, HookOwner, ProducerHooks, SendMessageContext } from '../hooks.js'
-import type { AttemptObserver, SendContent } from '../../client/send/types.js'
+import type { SendContent } from '../../client/send/content.js'
+import type { AttemptObserver } from '../../client/send/types.js'
 import type { SendEvent } from './event.js'
 import type { SendResult } from '../../client/send/result.js'
 
@@ -77,7 +78,7 @@ export class SendObserver implements AttemptObserver {
     const properties = this.#properties
     if (properties === undefined) return content
     const mayCombine = content.labels !== undefined && this.#isCombinable(content)
-    return { ...content, properties, labels: mayCombine ? properties : undefined }
+    return content.with({ properties, labels: mayCombine ? properties : undefined })
   }
 
   /** An attempt has ended; others may follow. */

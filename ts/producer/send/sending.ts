@@ -1,9 +1,10 @@
-import { contentOfMessage } from '../../client/send/content.js'
+import type { Bulk } from '../../client/send/bulk.js'
+import { type SendContent, contentOfMessage } from '../../client/send/content.js'
 import type { SendResult } from '../../client/send/result.js'
 import type { SendMode } from '../../client/send/retries.js'
-import type { SendContent, SendPlan } from '../../client/send/types.js'
+import type { ResultListener, SendPlan } from '../../client/send/types.js'
 import { checkMessageContent, checkSendTopic } from '../../client/validators.js'
-import { InvalidArgumentError } from '../../errors.js'
+import { InvalidArgumentError, type RocketMQError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -22,7 +23,8 @@ import { SendObserver } from './observer.js'
 
 type Plan = { -readonly [Field in keyof SendPlan]: SendPlan[Field] }
 
-const NO_PLAN: SendPlan = {}
+const NO_PLAN: SendPlan = { isBodyBorrowed: false }
+const BORROWING_PLAN: SendPlan = { isBodyBorrowed: true }
 
 const COMMUNICATION_MODES: Readonly<Record<SendMode, CommunicationMode>> = {
   promise: 'SYNC',
@@ -53,6 +55,23 @@ export class Sending<Body> {
     return this.#turn !== undefined || mustYield() ? this.#inOwnTurn(sent) : sent
   }
 
+  /** Sends the chunk of a stream, which may change once this has returned. It needs no promise, and usually no copy. */
+  sendChunk(message: Message, bulk: Bulk, listener: ResultListener<SendResult>): void {
+    const isKept = this.#mayKeepMessages || isTraced() || this.context.tracer !== undefined || hasJobFields(message)
+    if (!isKept)
+      return void this.#sendOne(message, { bulk, callback: listener, isBodyBorrowed: true }, 'promise', undefined)
+    this.send(withOwnBody(message.clone()), { bulk })!.then(
+      result => listener.notify(undefined, result),
+      (error: RocketMQError) => listener.notify(error, undefined)
+    )
+  }
+
+  /** Hooks may keep a message, or send another one before it is written. So may a selector. */
+  get #mayKeepMessages(): boolean {
+    const { hooks, sender } = this.context
+    return hooks.any || sender.instance.remoting.hasHooks
+  }
+
   #inOwnTurn(sent: Promise<unknown>): Promise<void> {
     const turn = (this.#turn ??= ownTurn().then(() => (this.#turn = undefined)))
     return sent.then(() => turn)
@@ -80,12 +99,9 @@ export class Sending<Body> {
 
   #sendOne(given: Sendable<Body>, args: SendArguments, mode: SendMode, event: SendEvent | undefined): SendOutcome {
     const { config, hooks, sender } = this.context
-    // Hooks and selectors may keep the message, or send another one before it is written.
     const isBodyBorrowed =
-      isSerialized(given, config.serializer) &&
-      !hooks.any &&
-      args.selector === undefined &&
-      !sender.instance.remoting.hasHooks
+      args.isBodyBorrowed ??
+      (isSerialized(given, config.serializer) && args.selector === undefined && !this.#mayKeepMessages)
     let message = isBodyBorrowed ? readMessage(given, config.serializer) : toMessage(given, config.serializer)
     const topic = this.#checkedTopic(message.topic)
     let keepsPriority: Promise<boolean> | undefined
@@ -101,8 +117,8 @@ export class Sending<Body> {
     const isCombined = getsResponse && keepsPriority === undefined && mayCombine(message, args, this.context)
     // A hook sees the very bytes that are sent, so text is encoded now.
     if (hooks.any) void message.body
-    let content = contentOfMessage(message, topic, config, isCombined)
-    if (hashedKey !== undefined) content = { ...content, turnKeys: hashedKey }
+    const content = contentOfMessage(message, topic, config, isCombined)
+    content.turnKeys = hashedKey
     checkMessageContent(message, content.bodyBytes, config.maxMessageSize)
     if (content.deduplicationIds !== undefined) checkMayHaveId(message)
     if (mode === 'oneway' && content.deduplicationIds !== undefined) {
@@ -111,8 +127,9 @@ export class Sending<Body> {
       )
     }
     const isFollowed = hooks.any || (event ?? this.context.tracer) !== undefined
-    if (args === NO_ARGUMENTS && !isFollowed && keepsPriority === undefined && !isBodyBorrowed)
-      return sender.send(content, NO_PLAN, mode)
+    if (args === NO_ARGUMENTS && !isFollowed && keepsPriority === undefined) {
+      return sender.send(content, isBodyBorrowed ? BORROWING_PLAN : NO_PLAN, mode)
+    }
     const plan = this.#plan(message, content, args, mode, event)
     plan.choose = chooser(args, message, topic)
     plan.keepsPriority = keepsPriority

@@ -2,9 +2,9 @@ import { MessageConst } from '../../message/properties.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { idleTimeout } from '../idle-timeout.js'
-import { withoutProperties } from './content.js'
+import { type SendContent, withoutProperties } from './content.js'
+import type { Master } from './master.js'
 import type { Sender } from './sender.js'
-import type { SendContent } from './types.js'
 
 const PER_MESSAGE_PROPERTIES = [
   MessageConst.UNIQ_KEY,
@@ -18,7 +18,7 @@ const PER_MESSAGE_PROPERTIES = [
  * A topic with queues of type BatchCQ is the exception: it never delivers a list without an id. So a producer asks such
  * a broker for a topic's type before its first batch of Java's kind.
  */
-export class ListHeaders {
+export class QueueTypes {
   readonly #sender: Sender
   /** By address and topic, whether the queues are of type BatchCQ. */
   readonly #storesWhole = new Map<string, boolean>()
@@ -28,16 +28,13 @@ export class ListHeaders {
     this.#sender = sender
   }
 
-  /** Whether a list with an id has to wait for {@link findQueueType}. */
-  lacksQueueType(address: string, topic: string): boolean {
-    const features = this.#sender.instance.features.latest(address)
-    return (
-      features?.copiesListHeader === true && features.hasAttributes && !this.#storesWhole.has(`${address} ${topic}`)
-    )
+  /** Whether a list with an id has to wait for {@link find}. */
+  isUnknown({ address, latest }: Master, topic: string): boolean {
+    return latest?.copiesListHeader === true && latest.hasAttributes && !this.#storesWhole.has(`${address} ${topic}`)
   }
 
   /** Calls for one topic and broker share their request. @throws the errors of a request */
-  findQueueType(address: string, topic: string, timeoutMs: number): Promise<void> {
+  find(address: string, topic: string, timeoutMs: number): Promise<void> {
     const key = `${address} ${topic}`
     let lookup = this.#lookups.get(key)
     if (lookup !== undefined) return lookup
@@ -49,8 +46,8 @@ export class ListHeaders {
   }
 
   /** A list as its broker needs it. */
-  fit(address: string, list: SendContent): SendContent {
-    if (this.#sender.instance.features.latest(address)?.copiesListHeader !== true) return list
+  fit({ address, latest }: Master, list: SendContent): SendContent {
+    if (latest?.copiesListHeader !== true) return list
     return this.#storesWhole.get(`${address} ${list.topic}`) ? list : withoutProperties(list, PER_MESSAGE_PROPERTIES)
   }
 

@@ -1,0 +1,410 @@
+import { BrokerError, ProtocolError, type RocketMQError, isOverRate } from '../../errors.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import { sendCodeOf } from '../../remoting/send-header.js'
+import type { RemotingCommand, Sent } from '../../remoting/types.js'
+import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
+import { type Attempt, Batch, type Written } from './batch.js'
+import type { BrokerBatcher } from './broker-batcher.js'
+import type { Bulk } from './bulk.js'
+import { SendContent } from './content.js'
+import { Turn, type TurnHolder } from './key-turns.js'
+import { ListBytes } from './list-bytes.js'
+import { ListClock } from './list-clock.js'
+import { ListHeader } from './list-header.js'
+import { isListRefusal } from './list-support.js'
+import type { Outcome } from './outcome.js'
+import { Column, Trait } from './positions.js'
+import { partOf, readSendResult, resultOf } from './response.js'
+import { type SendResult, sendStatusOf } from './result.js'
+import type { SendQueue } from './send-queue.js'
+import type { Send } from './send.js'
+import type { Sender } from './sender.js'
+
+/** A send may time out so much late, which saves most lists a timer. */
+const SLACK_MS = 10
+
+/**
+ * Which order the sends of a list keep with those of other lists.
+ *
+ * - `none`: they may go to any queue.
+ * - `queue`: the lists of a queue leave in the order of their sends.
+ * - `keys`: a list leaves when the earlier requests of its keys have ended.
+ */
+export type ListOrder = 'none' | 'queue' | 'keys'
+
+/** Sends to one queue that leave as one request, in Apache's encoding. */
+export class ListBatch extends Batch implements TurnHolder {
+  readonly queue: SendQueue
+  readonly bulk: Bulk | undefined
+  /** Set with the order `keys`. */
+  readonly turn: Turn | undefined
+  /** Whether further sends may be added. */
+  isFilling = true
+  /** Whether it waits for the earlier requests of its keys. */
+  isBlocked = false
+  /** The least time that one of its sends has. */
+  shortestMs = Infinity
+  /** The time of each attempt, if that is not all the time that its send has. */
+  readonly limitMs: number | undefined
+  /** Takes its request back, if that still waits for its connection. Set once it has left. */
+  withdraw: (() => void) | undefined = undefined
+  readonly #header: ListHeader
+  readonly #bytes: ListBytes
+  readonly #maxBytes: number
+  readonly #clock: ListClock
+  /** When its time began for the sends that it had before it was held or left. */
+  #sinceMs: number | undefined = undefined
+  /** The positions that its request has, once it has left. */
+  #sent: readonly number[] | undefined = undefined
+  /** When the connection gives its request up. */
+  #requestEndsMs = Infinity
+  #isWithdrawn = false
+  /** What its bulk counts for it while it is blocked. */
+  #unsentBytes = 0
+
+  /** @param mq may differ from the queue of the first attempt, if the order is `none` */
+  constructor(
+    sender: Sender,
+    batcher: BrokerBatcher,
+    readonly mq: MessageQueue,
+    readonly order: ListOrder,
+    first: Attempt,
+    maxBytes: number
+  ) {
+    super(sender, batcher)
+    const { content, plan } = first
+    const { addedProperties, separatesKeys } = batcher.listSupport.rules()
+    const isJavaBatch = sender.lists!.isAutoBatch && content.sysFlag === 0
+    const isLabelled = isJavaBatch && sender.table.get(content.topic)?.splitsBatches !== true
+    this.queue = sender.sendQueues.of(mq)
+    this.bulk = plan.bulk
+    this.turn = order === 'keys' ? new Turn(this) : undefined
+    this.limitMs = limitOf(first)
+    this.#header = new ListHeader(content, isJavaBatch, isLabelled, separatesKeys)
+    this.#bytes = new ListBytes(sender.table.wireTopic(mq.topic), addedProperties, this.queue.lastListBytes)
+    this.#maxBytes = maxBytes
+    this.#clock = new ListClock(sender.retryTimer)
+  }
+
+  /** Of its encoded messages. */
+  get bytes(): number {
+    return this.#bytes.end - this.#bytes.start
+  }
+
+  /** Whether it is sent as the one message that it has. A topic with queues of type BatchCQ needs Java's batches. */
+  get isSingle(): boolean {
+    return this.#sent!.length === 1 && !this.#header.isJavaBatch && !this.sender.instance.remoting.hasHooks
+  }
+
+  /** A key must not go on behind a failed send of its bulk, and a master that has moved must not get it. */
+  get mayGo(): boolean {
+    return this.bulk?.failure === undefined && this.batcher.master.address === this.address
+  }
+
+  /** Adds an attempt. Returns false if that does not fit the others, or finds no room. */
+  add(attempt: Attempt, address: string): boolean {
+    const { content, plan } = attempt
+    if (!this.isFilling || address !== this.address || plan.bulk !== this.bulk) return false
+    if (limitOf(attempt) !== this.limitMs || (this.count > 0 && !this.#header.fits(content))) return false
+    const bytes = this.#bytes
+    const start = bytes.end
+    const end = bytes.write(content)
+    if (this.count > 0 && end - bytes.start > this.#maxBytes) return (this.isFilling = false)
+    bytes.end = end
+    this.#header.add(content)
+    const position = this.addPosition(attempt, this.mq, start)
+    this.positions.set(position, Column.SinceMs, this.#sinceMs === undefined ? -1 : this.#clock.nowMs)
+    if (attempt.requestMs < this.shortestMs) this.shortestMs = attempt.requestMs
+    if (this.isBlocked) this.#waitsForKey(position)
+    this.isFilling = this.count < this.sender.lists!.maxMessages
+    return true
+  }
+
+  /** It does not leave in this tick, so the time of its sends begins now. */
+  hold(): void {
+    this.#clock.hold()
+    this.#sinceMs ??= this.#clock.nowMs
+  }
+
+  /** It has to wait for the earlier requests of its keys. */
+  block(): void {
+    this.isBlocked = true
+    this.hold()
+    for (let position = 0; position < this.count; position++) this.#waitsForKey(position)
+  }
+
+  go(): void {
+    this.#unblock()
+    this.batcher.lists.unblocked(this)
+  }
+
+  recall(): void {
+    this.#unblock()
+    this.isFilling = false
+    for (const position of this.openPositions()) this.#takeUnsent(position).recall()
+    this.finish()
+  }
+
+  /**
+   * Drops the sends that have ended or have no time left.
+   *
+   * @returns the time that its request needs; 0 if no send is left
+   */
+  close(): number {
+    const { positions } = this
+    const nowMs = this.#clock.nowMs
+    this.isFilling = false
+    this.#clock.stop()
+    this.#sinceMs ??= nowMs
+    let longestMs = 0
+    for (const position of this.openPositions()) {
+      if (!this.isOpen(position)) continue
+      if (this.#isPatient(position)) positions.set(position, Column.SinceMs, nowMs)
+      const leftMs = this.#dueMs(position) - nowMs
+      if (positions.has(position, Trait.IsSend) && this.sendAt(position).isEnded) this.endPosition(position)
+      else if (leftMs <= 0) this.#takeUnsent(position).expire()
+      else longestMs = Math.max(longestMs, leftMs)
+    }
+    const sent = (this.#sent = this.openPositions())
+    if (sent.length < this.count) this.#dropEnded(sent)
+    this.queue.lastListBytes = this.bytes
+    return sent.length === 0 ? 0 : longestMs
+  }
+
+  /** The fields of its request. The body is valid until it has finished. */
+  content(): SendContent {
+    const header = this.#header
+    if (!this.isSingle) return this.sender.queueTypes.fit(this.batcher.master, header.around(this.#bytes.body))
+    const { flag, body, properties } = this.#bytes.read(this.#bytes.start)
+    const content = new SendContent(this.mq.topic, body, body.length, properties.toString(), header.bornTimestampMs)
+    content.flag = flag
+    content.sysFlag = header.sysFlag
+    content.deduplicationIds = header.deduplicationIds
+    return content
+  }
+
+  /** Its request as one entry in its own memory, unless it {@link isSingle}. */
+  asEntry(): Buffer {
+    const content = this.content()
+    const header = Object.assign(content, { properties: String(content.properties) })
+    return this.#bytes.asEntry(this.mq.queueId, header, this.takeNumber())
+  }
+
+  /** The field `series` of its request. */
+  takeNumber(): number {
+    return this.order === 'none' ? 0 : this.queue.sequence.take(this.batcher.master.features)
+  }
+
+  /** The connection has its request, and gives that up after this time. */
+  left(requestMs: number): void {
+    this.#requestEndsMs = this.#clock.nowMs + requestMs
+    for (const position of this.#sent!) {
+      if (this.isOpen(position) && this.positions.has(position, Trait.IsSend)) this.sendAt(position).onLeft()
+    }
+    this.#watch()
+  }
+
+  onSent(sent: Sent): void {
+    this.batcher.quotas.note(this.mq.topic, sent.userWaitMs, sent.topicWaitMs)
+    this.#stored(resultOf(sent, this.mq, '', ''))
+  }
+
+  onResponse(response: RemotingCommand): void {
+    const { code, remark, extFields } = response
+    const { listSupport, quotas } = this.batcher
+    if (this.isSingle) return this.#forEachSend(send => send.onResponse(response))
+    const sendStatus = sendStatusOf(code)
+    if (sendStatus !== undefined) {
+      quotas.noteResponse(this.mq.topic, response)
+      const result = readSendResult(extFields, sendStatus, this.mq, '')
+      return result instanceof ProtocolError ? this.onFailed(result) : this.#stored(result)
+    }
+    const requestCode = sendCodeOf({ batch: true, reply: false, deduplicationIds: this.#header.deduplicationIds })
+    const error = new BrokerError(code, remark, this.address, requestCode, extFields)
+    if (isListRefusal(error)) {
+      listSupport.noteRefusal(error, this.bytes)
+      return this.#forEachSend(send => send.repeat(error))
+    }
+    const refused = isAboutTiming(error) ? undefined : listSupport.refusedList(this.#sent!.length)
+    this.#forEachSend(send => send.onResponse(response, refused))
+  }
+
+  onFailed(error: RocketMQError): void {
+    const wasTakenBack = error.outage && this.#isWithdrawn
+    this.#forEachSend(send => (wasTakenBack ? send.repeat(error) : send.onFailed(error)))
+  }
+
+  /** Ends its attempts with an error after which no other could succeed. */
+  fail(error: RocketMQError, outcome: Outcome): void {
+    this.#forEachSend(send => send.endAttemptWith(error, outcome))
+  }
+
+  /** All its sends have their outcomes. Those that are repeated have recalled the later ones of their keys by now. */
+  finish(): void {
+    this.#clock.stop()
+    this.#bytes.release()
+    this.release()
+    if (this.turn !== undefined) this.queue.turns.end(this.turn)
+  }
+
+  /** A send whose list has left keeps its position, because it may still be stored. */
+  protected abort(position: number): void {
+    if (!this.isOpen(position)) return
+    if (this.#sent === undefined) return this.#takeUnsent(position).handleAbort()
+    const send = this.sendAt(position)
+    this.positions.plans[position] = undefined
+    send.handleAbort()
+    this.#takeBack()
+  }
+
+  protected readBack(position: number): Written {
+    const { flag, body, properties } = this.#bytes.read(this.positions.get(position, Column.Start))
+    const { sysFlag, bornTimestampMs, deduplicationIds } = this.#header
+    const once = deduplicationIds !== undefined
+    return {
+      flag,
+      sysFlag,
+      bornTimestampMs,
+      once,
+      compress: false,
+      body: Buffer.from(body),
+      properties: `${properties}`
+    }
+  }
+
+  protected spentMs(position: number): number {
+    return this.#sinceMs === undefined ? 0 : Math.max(0, this.#clock.nowMs - this.#startOf(position))
+  }
+
+  protected positionEnded(): void {
+    // The list ends with its request.
+  }
+
+  protected override takeOut(position: number): Send {
+    const send = super.takeOut(position)
+    if (this.#sent !== undefined) send.noteList(this.mq, this.#header.bornTimestampMs)
+    return send
+  }
+
+  #takeUnsent(position: number): Send {
+    const send = this.takeOut(position)
+    send.onHeld()
+    return send
+  }
+
+  #forEachSend(task: (send: Send) => void): void {
+    for (const position of this.#sent!) if (this.isOpen(position)) task(this.takeOut(position))
+  }
+
+  #takeBack(): void {
+    if (!this.#isWithdrawn) this.withdraw?.()
+    this.#isWithdrawn = true
+  }
+
+  #dropEnded(open: readonly number[]): void {
+    const starts = this.#bytes.keepOnly(open.map(position => this.positions.get(position, Column.Start)))
+    open.forEach((position, index) => this.positions.set(position, Column.Start, starts[index]!))
+  }
+
+  #startOf(position: number): number {
+    const sinceMs = this.positions.get(position, Column.SinceMs)
+    return sinceMs < 0 ? this.#sinceMs! : sinceMs
+  }
+
+  #dueMs(position: number): number {
+    return this.#startOf(position) + (this.limitMs ?? this.positions.get(position, Column.TimeoutMs))
+  }
+
+  /** Whether its time begins only when the list leaves. */
+  #isPatient(position: number): boolean {
+    return this.bulk !== undefined || this.positions.has(position, Trait.IsOneway)
+  }
+
+  #waitsForKey(position: number): void {
+    if (!this.#isPatient(position)) return this.#clock.alarm(this.#dueMs(position), this.#expire)
+    // The stream's source waits once too much of it has not left.
+    const bytes = this.positions.get(position, Column.BodyBytes) + MESSAGE_OVERHEAD_BYTES
+    if (this.#unsentBytes > 0) this.bulk?.countUnsent(-1, 0)
+    this.bulk?.countUnsent(1, bytes)
+    this.#unsentBytes += bytes
+  }
+
+  #unblock(): void {
+    this.isBlocked = false
+    if (this.#unsentBytes > 0) this.bulk?.countUnsent(-1, this.#unsentBytes)
+    this.#unsentBytes = 0
+  }
+
+  /** When a send times out, unless the connection sees to that, which times only a whole request. */
+  #ownDueMs(position: number): number {
+    if (this.#sent === undefined && this.#isPatient(position)) return Infinity
+    const dueMs = this.#dueMs(position)
+    return dueMs < this.#requestEndsMs - SLACK_MS ? dueMs : Infinity
+  }
+
+  #watch(): void {
+    let firstMs = Infinity
+    for (let position = 0; position < this.count; position++) {
+      if (this.isOpen(position)) firstMs = Math.min(firstMs, this.#ownDueMs(position))
+    }
+    this.#clock.alarm(firstMs, this.#expire)
+  }
+
+  readonly #expire = (): void => {
+    const nowMs = this.#clock.nowMs
+    for (const position of this.openPositions()) {
+      if (!this.isOpen(position) || this.#ownDueMs(position) > nowMs) continue
+      if (this.#sent !== undefined) this.#takeBack()
+      const send = this.#sent === undefined ? this.#takeUnsent(position) : this.takeOut(position)
+      send.expire()
+    }
+    this.#watch()
+    // Its keys must not wait for as long as the other lists of its request may.
+    if (this.#sent !== undefined && this.ended === this.count && this.turn !== undefined)
+      this.queue.turns.end(this.turn)
+  }
+
+  /**
+   * Gives each message its part of the result (`ProduceAccumulator.java#splitSendResults`). A topic with queues of type
+   * BatchCQ stores the list as one message, so its messages share an offset id. Java then returns one result for all.
+   * Here each has its own msgId and queueOffset, as a consumer sees them.
+   *
+   * @param result it has a msgId only if the broker returned one, as it does for BatchCQ
+   */
+  #stored(result: SendResult): void {
+    const { mq } = this
+    const { listSupport } = this.batcher
+    const sent = this.#sent!
+    const isSplit = result.msgId === ''
+    listSupport.noteStored(result, false)
+    if (!this.isSingle) listSupport.noteStoredList()
+    if (this.#header.isJavaBatch) this.sender.table.get(mq.topic)?.noteBatch(mq, isSplit)
+    if (!isSplit && !this.#header.isLabelled) {
+      const text = `topic ${mq.topic} was recreated with queues of type BatchCQ on broker ${mq.brokerName}, where no filter or query finds this message: send it again`
+      return this.fail(new ProtocolError(text), 'stored')
+    }
+    const offsetMsgIds = result.offsetMsgId.split(',')
+    if (offsetMsgIds.length !== sent.length && offsetMsgIds.length !== 1) {
+      const text = `broker ${mq.brokerName} returned ${offsetMsgIds.length} ids for a batch of ${sent.length} messages`
+      return this.fail(new ProtocolError(text), 'stored')
+    }
+    for (let index = 0; index < sent.length; index++) {
+      const position = sent[index]!
+      if (!this.isOpen(position)) continue
+      const id = this.idOf(position)
+      this.stored(position, partOf(result, index, id, offsetMsgIds[index] ?? result.offsetMsgId, id), 0)
+    }
+  }
+}
+
+function limitOf({ timeoutMs, requestMs }: Attempt): number | undefined {
+  return requestMs < timeoutMs ? requestMs : undefined
+}
+
+/** Whether a refusal only says when or where to try again. Single requests would add to the broker's load. */
+function isAboutTiming(error: BrokerError): boolean {
+  const { responseCode, refusalCause } = error
+  if (responseCode === ResponseCode.SYSTEM_BUSY || responseCode === ResponseCode.GO_AWAY) return true
+  return refusalCause === 'overloaded' || refusalCause === 'outOfSequence' || isOverRate(error)
+}

@@ -1,0 +1,41 @@
+import type { Features } from '../broker-features.js'
+import type { ClientInstance } from '../client-instance.js'
+import { Window } from './window.js'
+
+/** What the sends to one broker have to know of its master. It holds until a route or a connection changes. */
+export class Master {
+  /** Undefined while the broker has no master. */
+  readonly address: string | undefined
+  /** Undefined until the master has responded on its current connection. */
+  readonly features: Features | undefined
+  /** The same, or else those of its last connection. */
+  readonly latest: Features | undefined
+  readonly window: Window
+  /** Whether the entries of a batch leave in one frame. */
+  readonly sharesFrames: boolean
+  /** Whether it may store the requests of a connection in any order, or store one behind a failed one. */
+  readonly mayReorder: boolean
+  readonly #instance: ClientInstance
+  readonly #version: number
+
+  constructor(instance: ClientInstance, brokerName: string) {
+    const address = instance.routes.masterAddress(brokerName)
+    this.address = address
+    this.features = instance.features.of(address ?? '')
+    this.latest = instance.features.latest(address ?? '')
+    this.window = address === undefined ? new Window() : instance.windows.of(address)
+    this.sharesFrames = this.features?.takesSharedFrames === true && !instance.remoting.hasHooks
+    this.mayReorder = this.latest?.checksOrder !== true
+    this.#instance = instance
+    this.#version = versionOf(instance)
+  }
+
+  get isCurrent(): boolean {
+    return this.#version === versionOf(this.#instance)
+  }
+}
+
+/** Both only grow. */
+function versionOf({ routes, features }: ClientInstance): number {
+  return routes.version + features.version
+}
