@@ -2,15 +2,28 @@ import type { RocketMQError } from '../../errors.js'
 import { SOON } from '../../timers.js'
 import { FIRST_WINDOW_BYTES, type Window } from './window.js'
 
+/** The sends of a source that have not left yet. The destinations of a list that are on one broker share it. */
+export class Backlog {
+  /** That of its latest send. */
+  window: Window | undefined = undefined
+  blockedSends = 0
+  unsentSends = 0
+  unsentBytes = 0
+
+  /** Whether its source may go on. It may be somewhat ahead of sends that wait for a route or for compression. */
+  get hasRoom(): boolean {
+    if (this.blockedSends > 0) return false
+    return this.unsentSends < 2 || this.unsentBytes < Math.max(FIRST_WINDOW_BYTES, (this.window?.bytes ?? 0) / 2)
+  }
+}
+
 /**
- * What the sends of one stream, list, import or restore share. Such sends wait for their connection's window and for
- * quotas as long as that takes, and their source waits with them.
+ * What the sends of one stream, one restore or one destination of a list share. Such sends wait for their connection's
+ * window and for quotas as long as that takes, and their source waits with them.
  */
 export class Bulk {
   /** Whether the producer's shutdown waits while a quota slows it. */
   readonly outlastsShutdown: boolean
-  /** That of its latest send. */
-  window: Window | undefined = undefined
   /** The error of its earliest failed send. No later one is attempted, or a key would go on after a gap. */
   failure: RocketMQError | undefined = undefined
   /** Whether any of its failed sends may be stored. */
@@ -23,32 +36,37 @@ export class Bulk {
   isAbandoned = false
   /** Called when {@link hasRoom} may have become true. */
   onRoom: () => void = () => undefined
+  readonly #backlog: Backlog
   #failedSerial = Infinity
-  #blockedSends = 0
-  #unsentSends = 0
-  #unsentBytes = 0
 
-  constructor({ outlastsShutdown = true, waitsForQuota = true } = {}) {
+  constructor({ outlastsShutdown = true, waitsForQuota = true, backlog = new Backlog() } = {}) {
     this.waitsForQuota = waitsForQuota
     this.outlastsShutdown = outlastsShutdown
+    this.#backlog = backlog
   }
 
-  /** Whether its source may go on. It may be somewhat ahead of sends that wait for a route or for compression. */
+  get window(): Window | undefined {
+    return this.#backlog.window
+  }
+
+  set window(window: Window | undefined) {
+    this.#backlog.window = window
+  }
+
   get hasRoom(): boolean {
-    if (this.#blockedSends > 0) return false
-    return this.#unsentSends < 2 || this.#unsentBytes < Math.max(FIRST_WINDOW_BYTES, (this.window?.bytes ?? 0) / 2)
+    return this.#backlog.hasRoom
   }
 
   /** Counts a send that the window or a quota holds, or stops counting it. */
   countBlocked(sign: 1 | -1): void {
-    this.#blockedSends += sign
+    this.#backlog.blockedSends += sign
     if (sign < 0) this.#checkRoom()
   }
 
   /** The same for a send before its first attempt. */
   countUnsent(sign: 1 | -1, bytes: number): void {
-    this.#unsentSends += sign
-    this.#unsentBytes += sign * bytes
+    this.#backlog.unsentSends += sign
+    this.#backlog.unsentBytes += sign * bytes
     if (sign < 0) this.#checkRoom()
   }
 
@@ -58,6 +76,11 @@ export class Bulk {
     if (serial >= this.#failedSerial) return
     this.#failedSerial = serial
     this.failure = error
+  }
+
+  /** Stops those of its sends that are later than the failed one of `other`. */
+  failWith(other: Bulk): void {
+    if (other.failure !== undefined) this.fail(other.failure, other.#failedSerial)
   }
 
   /** The messages of the send with this error are sent again in another form. */

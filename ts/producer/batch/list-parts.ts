@@ -3,7 +3,7 @@ import { isListRefusal } from '../../client/send/list-support.js'
 import { partOf } from '../../client/send/response.js'
 import type { SendResult } from '../../client/send/result.js'
 import { FIRST_WINDOW_BYTES } from '../../client/send/window.js'
-import { BrokerError, SendError } from '../../errors.js'
+import { BrokerError, SendError, isOverRate } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import { batchedBytesOf } from '../../message/batch.js'
 import { type Message, mustGoAlone, specialOf } from '../../message/message.js'
@@ -13,6 +13,7 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { Sending } from '../send/sending.js'
+import type { ListProgress } from './list-progress.js'
 
 /** A list of this size is one request on any link. */
 const MIN_PART_BYTES = FIRST_WINDOW_BYTES
@@ -27,16 +28,19 @@ interface Part {
   readonly start: number
   readonly count: number
   readonly bytes: number
+  /** Whether it began before anything of the list was stored, so that it does not wait for a quota. */
+  readonly isEarly: boolean
 }
 
 /**
- * Sends messages in order, in requests of at most `maxBytes`; a larger message is sent alone (as by the `ListSplitter`
- * of Apache's batch example). Requests are smaller if the connection's window is, and go to one queue until that has
- * got `maxBytes`. Several are in flight only if the broker stores none behind a failed one. A request that the broker
- * refuses for its size is split. Messages go singly where a list is not known to be safe for them.
+ * Sends the messages of one destination in order, in requests of at most `maxBytes`; a larger message is sent alone (as
+ * by the `ListSplitter` of Apache's batch example). Requests are smaller if the connection's window is, and go to one
+ * queue until that has got `maxBytes`. Several are in flight only if the broker stores none behind a failed one. A
+ * request that the broker refuses for its size is split. Messages go singly where a list is not known to be safe.
  */
 export class ListParts<Body> {
   readonly #sending: Sending<Body>
+  readonly #list: ListProgress
   readonly #args: SendArguments & { readonly bulk: Bulk }
   readonly #maxBytes: number
   readonly #onStored: (index: number, result: SendResult) => void
@@ -54,33 +58,49 @@ export class ListParts<Body> {
   /** @param onStored is called in order, up to the first failure */
   constructor(
     sending: Sending<Body>,
+    list: ListProgress,
     args: SendArguments & { readonly bulk: Bulk },
     maxBytes: number,
     onStored: (index: number, result: SendResult) => void
   ) {
     this.#sending = sending
+    this.#list = list
     this.#args = args
     this.#maxBytes = maxBytes
     this.#onStored = onStored
   }
 
-  /** @throws the error of the first request that failed */
+  /**
+   * Stops early once the list has failed.
+   *
+   * @throws the error of the first request that failed
+   */
   async send(messages: readonly Message[], from = 0): Promise<void> {
     const [sent] = await Promise.allSettled([this.#sendParts(messages, from)])
     await this.#ended
-    if (this.#failure !== undefined) return this.#splitOrThrow(messages, this.#failure.error, this.#failure.part)
+    if (this.#failure !== undefined) return this.#resendOrThrow(messages, this.#failure.error, this.#failure.part)
     if (sent.status === 'rejected') throw sent.reason
+    // Whatever has stopped it, it must not look complete.
+    if (this.#args.bulk.failure !== undefined) throw this.#args.bulk.failure
   }
 
-  #splitOrThrow(messages: readonly Message[], error: unknown, { start, count, bytes }: Part): Promise<void> {
+  async #resendOrThrow(messages: readonly Message[], error: unknown, part: Part): Promise<void> {
     const { bulk } = this.#args
-    const exceedsRate = error instanceof BrokerError && error.responseCode === ResponseCode.FLOW_CONTROL
-    const isTooLarge = exceedsRate || isListRefusal(error)
-    if (count === 1 || bulk.mayHaveStoredFailed || !(isTooLarge || this.#mayRefuseLists(error))) throw error
+    if (bulk.mayHaveStoredFailed) throw error
+    const mayResend = isOverRate(error) ? part.isEarly && (await this.#list.isTakenByQuota()) : this.#split(error, part)
+    if (!mayResend) throw error
     bulk.forget(error)
     this.#failure = undefined
+    return this.send(messages, part.start)
+  }
+
+  /** Makes the next requests smaller, and returns true, if that may help against this refusal. */
+  #split(error: unknown, { count, bytes }: Part): boolean {
+    const exceedsRate = error instanceof BrokerError && error.responseCode === ResponseCode.FLOW_CONTROL
+    const isTooLarge = exceedsRate || isListRefusal(error)
+    if (count === 1 || !(isTooLarge || this.#mayRefuseLists(error))) return false
     this.#splitBytes = isTooLarge ? bytes / 2 : 0
-    return this.send(messages, start)
+    return true
   }
 
   /** A hosted service that takes no lists may say so with any code. The first single message shows whether it has. */
@@ -102,7 +122,9 @@ export class ListParts<Body> {
     for (let start = from, end = from; start < messages.length; start = end) {
       let bytes = batchedBytesOf(messages[start]!)
       if (this.#queueBytes > 0 && this.#queueBytes + bytes > this.#maxBytes) await this.#changeQueue()
-      if ((bulk.failure ?? this.#failure) !== undefined) return
+      // Nothing is awaited between the last check and the request, because other destinations take the same room.
+      for (let obstacle; (obstacle = this.#obstacle()) !== undefined;) await obstacle
+      if (this.#isStopped) return
       const mayOverlap = this.#mayOverlap()
       const brokerBytes = Math.min(this.#splitBytes, sender.maxListBytes(messages[start]!.topic, bulk))
       const limit = Math.min(this.#maxBytes - this.#queueBytes, this.#partBytes(mayOverlap), brokerBytes)
@@ -113,12 +135,22 @@ export class ListParts<Body> {
         bytes = withNext
       }
       this.#queueBytes += bytes
-      if (this.#isOverlapping && !mayOverlap) await this.#ended
-      if (this.#failure !== undefined) return
       this.#isOverlapping = mayOverlap
-      this.#sendPart(messages.slice(start, end), { start, count: end - start, bytes })
-      await (mayOverlap ? this.#room() : this.#ended)
+      this.#sendPart(messages.slice(start, end), { start, count: end - start, bytes, isEarly: !bulk.waitsForQuota })
+      if (!mayOverlap) await this.#ended
+      else if (mustYield()) await ownTurn()
     }
+  }
+
+  get #isStopped(): boolean {
+    return (this.#list.failure ?? this.#args.bulk.failure ?? this.#failure) !== undefined
+  }
+
+  /** What the next request has to wait for, if anything. */
+  #obstacle(): Promise<unknown> | undefined {
+    if (this.#isStopped) return undefined
+    if (this.#isOverlapping && !this.#mayOverlap()) return this.#ended.then(() => (this.#isOverlapping = false))
+    return this.#list.holds(this.#args.bulk) ? this.#list.changed() : undefined
   }
 
   #sendPart(messages: readonly Message[], part: Part): void {
@@ -126,6 +158,7 @@ export class ListParts<Body> {
     const args = queue && { ...this.#args, chooseFirst: () => queue, keepsFirstQueue: this.#isOverlapping }
     // A single message is sent without the batch envelope, which lets it be larger.
     const sent = this.#sending.send(part.count === 1 ? messages[0]! : messages, args ?? this.#args)!
+    this.#list.follow(sent)
     this.#ended = this.#collect(sent, part)
   }
 
@@ -142,9 +175,9 @@ export class ListParts<Body> {
 
   async #changeQueue(): Promise<void> {
     const { mq, bulk } = this.#args
-    const isEarly = timers.now() - this.#queueSinceMs < ROUND_TRIPS_PER_QUEUE * (bulk.window?.roundTripMs ?? 0)
+    const isTooSoon = timers.now() - this.#queueSinceMs < ROUND_TRIPS_PER_QUEUE * (bulk.window?.roundTripMs ?? 0)
     this.#queueBytes = 0
-    if (mq !== undefined || (this.#isOverlapping && isEarly)) return
+    if (mq !== undefined || (this.#isOverlapping && isTooSoon)) return
     await this.#ended
     this.#queue = undefined
     this.#queueSinceMs = timers.now()
@@ -154,7 +187,7 @@ export class ListParts<Body> {
   #mayOverlap(): boolean {
     const { table, instance, config } = this.#sending.context
     const { mq: given, bulk } = this.#args
-    // The first response decides whether a quota takes the list.
+    // The first responses decide whether a quota takes the list.
     if (!bulk.waitsForQuota) return false
     const mq = given === undefined ? this.#queue : table.userQueue(given)
     // A part must not fail because the list's own earlier ones have filled the producer.
@@ -173,12 +206,6 @@ export class ListParts<Body> {
       ? Math.min(window.batchBytes, MAX_OVERLAPPING_PART_BYTES)
       : Math.min(window.bytes, window.bytesPerMs * LONE_PART_MS)
     return Math.max(MIN_PART_BYTES, bytes)
-  }
-
-  async #room(): Promise<void> {
-    const { bulk } = this.#args
-    while (!bulk.hasRoom) await new Promise<void>(resolve => (bulk.onRoom = resolve))
-    if (mustYield()) await ownTurn()
   }
 }
 

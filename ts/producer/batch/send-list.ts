@@ -1,4 +1,4 @@
-import { Bulk } from '../../client/send/bulk.js'
+import { Backlog } from '../../client/send/bulk.js'
 import { noteMayBeStored } from '../../client/send/outcome.js'
 import type { PublishTable } from '../../client/send/publish-table.js'
 import type { SendResult } from '../../client/send/result.js'
@@ -11,16 +11,21 @@ import { hasLiteTopic } from '../send/content.js'
 import { hasJobFields } from '../send/job-fields.js'
 import type { Sending } from '../send/sending.js'
 import { ListParts } from './list-parts.js'
+import { ListProgress } from './list-progress.js'
 import { PartialBatchError } from './send-batch.js'
 
-const MAX_LITE_TOPICS_AT_ONCE = 64
+/** For each broker. */
+const MAX_DESTINATIONS_AT_ONCE = 64
 
 /** A queue, or a name for messages that stay together in a queue that their send chooses. */
 type Destination = MessageQueue | string | undefined
 
+/** A destination, and the indexes of its messages. */
+type Group = readonly [Destination, readonly number[]]
+
 /**
  * The requests of `sendBatch()`, for messages that were checked. Those of each destination are sent in order, and a
- * failure leaves no gap among them.
+ * failure leaves no gap among them. Destinations do not wait for each other's responses.
  *
  * @returns the results, in input order
  * @throws PartialBatchError if a request fails and another succeeded; otherwise the first error
@@ -37,52 +42,51 @@ export async function sendList<Body>(
   const isLite = list.some(hasLiteTopic)
   const needsRoute = !isLite && args.mq === undefined && list.some(hasDestination)
   const info = needsRoute ? (table.get(topic) ?? (await table.find(topic))) : undefined
-  const groups = groupBy(list, isLite ? liteTopicOf : message => info && destinationOf(message, info))
-  // A quota may refuse a whole list, as it does any send, but it does not cut one short.
-  const bulk = args.bulk ?? new Bulk({ waitsForQuota: false })
+  const groups = groupBy(list.keys(), index =>
+    isLite ? liteTopicOf(list[index]!) : info && destinationOf(list[index]!, info)
+  )
+  const byBroker = groupBy<Group, string | undefined>(
+    groups,
+    ([, [first]]) => info && homeOf(list[first!]!, info, table)
+  )
+  // Messages of lite topics go one by one, because Apache's broker acknowledges a batch of them and never delivers it.
+  const partBytes = isLite ? 0 : maxBytes
+  const progress = new ListProgress(sending.context, args.bulk?.waitsForQuota ?? false)
   const results: SendResult[] = []
-  const errors: unknown[] = []
 
-  const onStored = (index: number, result: SendResult): void => {
-    results[index] = result
-    bulk.waitsForQuota = true
-  }
-  const sendGroup = async (to: Destination, indexes: readonly number[]): Promise<void> => {
-    const own = typeof to === 'object' ? { ...args, bulk, mq: to } : { ...args, bulk }
-    if (!isLite) {
-      const messages = indexes.map(index => list[index]!)
-      return new ListParts(sending, own, maxBytes, (at, result) => onStored(indexes[at]!, result)).send(messages)
+  const sendGroup = ([to, indexes]: Group, backlog: Backlog): Promise<void> =>
+    progress.run(backlog, bulk => {
+      const own = typeof to === 'object' ? { ...args, bulk, mq: to } : { ...args, bulk }
+      const parts = new ListParts(sending, progress, own, partBytes, (at, result) => (results[indexes[at]!] = result))
+      return parts.send(indexes.map(index => list[index]!))
+    })
+  const sendToBroker = (brokerName: string | undefined): Promise<unknown> => {
+    const own = byBroker.get(brokerName)!
+    const unsent = own.values()
+    const backlog = new Backlog()
+    const work = async (): Promise<void> => {
+      for (const group of unsent) if (progress.failure === undefined) await sendGroup(group, backlog)
     }
-    // One by one, because Apache's broker acknowledges a batch of them and never delivers it.
-    for (const index of indexes) if (errors.length === 0) onStored(index, (await sending.send(list[index]!, own))!)
+    return Promise.all(Array.from({ length: Math.min(own.length, MAX_DESTINATIONS_AT_ONCE) }, work))
   }
-  // The groups go one after another, so those that will have to wait go last.
-  const rank = ([, indexes]: [Destination, number[]]): number => {
-    const brokerName = info && homeOf(list[indexes[0]!]!, info, table)
-    return brokerName !== undefined && instance.isMasterAway(brokerName) ? 1 : 0
-  }
-  const unsent = [...groups].sort((one, other) => rank(one) - rank(other)).values()
-  const work = async (): Promise<void> => {
-    for (const [to, indexes] of unsent) await sendGroup(to, indexes)
-  }
-  const workers = isLite ? Math.min(groups.size, MAX_LITE_TOPICS_AT_ONCE) : 1
-  await Promise.all(Array.from({ length: workers }, () => work().catch((error: unknown) => errors.push(error))))
+  // A failure stops the whole list, so the masters that are away come last.
+  const names = groupBy(byBroker.keys(), name => name !== undefined && instance.isMasterAway(name))
+  for (const isAway of [false, true]) await Promise.all(names.get(isAway)?.map(sendToBroker) ?? [])
 
-  if (errors.length === 0) return results
-  const [cause] = errors
+  if (progress.failure === undefined) return results
+  const { cause } = progress.failure
   // It stands for all of them.
-  if (cause instanceof RocketMQError) noteMayBeStored(cause, bulk.mayHaveStoredFailed)
+  if (cause instanceof RocketMQError) noteMayBeStored(cause, progress.mayHaveStoredFailed)
   const stored = Object.keys(results).map(Number)
   if (stored.length === 0 || !(cause instanceof RocketMQError)) throw cause
   throw new PartialBatchError(topic, Object.values(results), list.length, cause, stored)
 }
 
-/** The indexes of the messages, by their destination. */
-function groupBy(list: readonly Message[], destination: (message: Message) => Destination): Map<Destination, number[]> {
-  const groups = new Map<Destination, number[]>()
-  for (let index = 0; index < list.length; index++) {
-    const to = destination(list[index]!)
-    if (groups.get(to)?.push(index) === undefined) groups.set(to, [index])
+function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>()
+  for (const item of items) {
+    const key = keyOf(item)
+    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
   }
   return groups
 }
