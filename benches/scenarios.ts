@@ -1,6 +1,7 @@
 import { backup } from './backup.js'
 import { clusterScenario } from './cluster.js'
 import { deduplication } from './deduplication.js'
+import { compare } from './e2e/compare/scenario.js'
 import { drain } from './e2e/drain/scenario.js'
 import { memory } from './e2e/memory.js'
 import { nodeClients } from './e2e/node-clients/scenario.js'
@@ -31,6 +32,7 @@ import { workloads } from './workloads/scenario.js'
 /** By their names on the command line. */
 export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   real,
+  compare,
   'node-clients': nodeClients,
   production,
   replicated,

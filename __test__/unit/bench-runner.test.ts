@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { lossesOf } from '../../benches/e2e/compare/losses.js'
+import { CLIENT_CPU, RATE } from '../../benches/e2e/real/measure.js'
 import { ROWS } from '../../benches/e2e/real/rows.js'
 import { readCommand } from '../../benches/runner/command-line.js'
 import { Options, roundsOption } from '../../benches/runner/options.js'
@@ -74,4 +76,23 @@ test('rounds are interleaved, and only a system that restarts is stopped between
   await run.measure({ systems: [system('a', true), system('b', false)], measurements: [{ name: 'send', measure }] })
   assert.deepEqual(events, ['start b', 'start a', 'a', 'b', 'stop a', 'start a', 'a', 'b', 'stop a', 'stop b'])
   assert.match(tablesByFigure(run.results), /send +\| +30 \| +20 \| +1\.50/)
+})
+
+test('a comparison names the rows that have lost a tenth of their rate or CPU time in most rounds', () => {
+  const { results } = new Run('compare', new Options({}, {}, false))
+  results.systems.push('new', 'old')
+  const add = (measurement: string, rates: number[], cpu: number): void => {
+    for (const [round, rate] of rates.entries()) {
+      results.samples.push({ round, measurement, system: 'new', value: { [RATE]: rate, [CLIENT_CPU]: cpu } })
+      results.samples.push({ round, measurement, system: 'old', value: { [RATE]: 100, [CLIENT_CPU]: 10 } })
+    }
+  }
+  add('slower', [90, 80, 120], 10)
+  add('costlier', [100, 100, 100], 11)
+  add('one bad round', [50, 91, 100], 10.9)
+  add('better', [200, 200, 200], 5)
+  assert.deepEqual(lossesOf(results), [
+    `slower. ${RATE}: 0.90 times that of old.`,
+    `costlier. ${CLIENT_CPU}: 1.10 times that of old.`
+  ])
 })

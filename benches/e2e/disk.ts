@@ -19,7 +19,7 @@ const MAX_USED = 0.85
 /** What a record has besides its body. */
 const RECORD_BYTES = 250
 /** What a second of sends takes at most, and what is left of it in queues and index. */
-const GIB_A_SECOND = 0.5
+const GIB_A_SECOND = 1
 const GIB_KEPT_A_SECOND = 0.1
 /** What `warmMemory` writes, and the files of a log: that with the backlog, the last, and the next, which is made ahead. */
 const WARM_GIB = 3

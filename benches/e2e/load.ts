@@ -100,6 +100,12 @@ export class Load implements AsyncDisposable {
     )
   }
 
+  /** The client of a built checkout: real/checkout-load-client.ts. It has only `prepare` and `saturate`. */
+  static checkout(root: string, nameServer: string): Load {
+    const program = join(__dirname, 'real', 'checkout-load-client.js')
+    return new Load(new LineProcess(`the client of ${root}`, process.execPath, [program, root, nameServer]))
+  }
+
   /** Apache's client: JavaLoad.java. */
   private static async apache(nameServer: string, topic: string, bodyBytes: number, keys: string[]): Promise<Load> {
     const home = new TemporaryDirectory()

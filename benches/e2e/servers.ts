@@ -57,9 +57,13 @@ export function aclWith(admin: { accessKey: string; secretKey: string }): Broker
   }
 }
 
-/** Our broker and name server, one process, as `rocketmq-native broker` starts them. */
-export async function startNative(properties: BrokerProperties = {}): Promise<BenchServer> {
-  let server = await NativeServer.start({ properties })
+/**
+ * Our broker and name server, one process, as `rocketmq-native broker` starts them.
+ *
+ * @param main the command line of another checkout
+ */
+export async function startNative(properties: BrokerProperties = {}, main?: string): Promise<BenchServer> {
+  let server = await NativeServer.start({ properties, main })
   return {
     side: 'ours',
     get pid() {
@@ -75,7 +79,7 @@ export async function startNative(properties: BrokerProperties = {}): Promise<Be
     brokerPort: server.port,
     async replace() {
       await server[Symbol.asyncDispose]()
-      server = await NativeServer.start({ properties, replaces: server })
+      server = await NativeServer.start({ properties, main, replaces: server })
     },
     [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }

@@ -21,11 +21,18 @@ function labelsOf(samples: Results['samples']): string[] {
   return [...new Set(samples.flatMap(({ value }) => Object.keys(value)))]
 }
 
-/** The median of the ratios within each round, because the speed of a machine changes between rounds. */
-function ratio(results: Results, measurement: string, label: string): string {
+/**
+ * The first system's figure over the second's; NaN if it was not measured. It is the median of the ratios within each
+ * round, because the speed of a machine changes between rounds.
+ */
+export function ratioOf(results: Results, measurement: string, label: string): number {
   const [first = [], second = []] = results.systems.map(system => valuesOf(results, measurement, system))
   const ratios = first.map((figures, round) => (figures[label] ?? NaN) / (second[round]?.[label] ?? NaN))
-  const middle = median(ratios.filter(Number.isFinite))
+  return median(ratios.filter(Number.isFinite))
+}
+
+function ratio(results: Results, measurement: string, label: string): string {
+  const middle = ratioOf(results, measurement, label)
   return Number.isNaN(middle) ? '' : middle.toFixed(2)
 }
 

@@ -16,6 +16,8 @@ export interface NativeServerOptions {
   readonly nameServerPort?: number
   /** A server that has ended, and whose ports this one takes over. */
   readonly replaces?: NativeServer
+  /** The command line of another checkout. */
+  readonly main?: string | undefined
 }
 
 /** Our name server and broker in one process, or our broker alone with somebody else's name server. */
@@ -58,7 +60,15 @@ export class NativeServer implements ServerProcess {
       options.nameServerPort === undefined
         ? ['--name-server-port', String(nameServerPort)]
         : ['-n', `127.0.0.1:${nameServerPort}`]
-    const commandArguments = [main, 'broker', '--port', String(port), '--data', storeDirectory, ...nameServer]
+    const commandArguments = [
+      options.main ?? main,
+      'broker',
+      '--port',
+      String(port),
+      '--data',
+      storeDirectory,
+      ...nameServer
+    ]
     if (options.properties) {
       commandArguments.push('-c', writeProperties(join(home.path, 'broker.conf'), options.properties))
     }

@@ -29,6 +29,7 @@ final class RealProducer {
     private final String topic;
     private final String shape;
     private final int inFlight;
+    private final int orderingKeys;
     private final byte[][] bodies;
     private final DefaultMQProducer producer;
     private final List<MessageQueue> queues;
@@ -38,6 +39,7 @@ final class RealProducer {
         topic = request.getString("topic");
         shape = row.getString("shape");
         inFlight = request.getIntValue("inFlight");
+        orderingKeys = row.getIntValue("orderingKeys", 5_000);
         bodies = request.getList("bodies", String.class).stream().map(Base64.getDecoder()::decode).toArray(byte[][]::new);
         String group = "real_" + BY_ROW.size();
         producer = row.getBooleanValue("transaction")
@@ -125,7 +127,7 @@ final class RealProducer {
             window.room.acquire();
             int n = next.getAndIncrement();
             if (shape.equals("ordered")) {
-                int queue = Math.floorMod(("customer-" + n % 5_000).hashCode(), queues.size());
+                int queue = Math.floorMod(("customer-" + n % orderingKeys).hashCode(), queues.size());
                 producer.send(message(n), queues.get(queue), window);
             } else {
                 producer.send(message(n), window);

@@ -12,7 +12,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Sends the messages of a row of real/rows.ts. Kafka's producer always batches, so every row gets the batches that suit it best. */
+/** Sends the messages of a row of real/rows.ts. Kafka's producer always batches, so every row gets large batches. */
 final class KafkaSender {
     private static final int BATCH_BYTES = 256 * 1024;
     private static final Map<String, String> COMPRESSION = Map.of("", "none", "ZLIB", "gzip", "LZ4", "lz4");
@@ -37,6 +37,7 @@ final class KafkaSender {
         Map<String, Object> config = new HashMap<>(connection);
         config.put("batch.size", BATCH_BYTES);
         config.put("compression.type", COMPRESSION.get(row.path("compressType").asText()));
+        row.path("kafkaJava").fields().forEachRemaining(setting -> config.put(setting.getKey(), setting.getValue().asInt()));
         producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
         producer.send(record(next++)).get();
     }

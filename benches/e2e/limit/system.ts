@@ -10,7 +10,7 @@ import type { Server } from '../real/systems.js'
 /** Whether the cost of a row is that of moving its bytes, and not that of a feature. */
 export function hasLimit(row: Row): boolean {
   const feature = row.compressType ?? row.transaction ?? row.enableTrace ?? row.openTelemetry ?? row.onlyOurs
-  return feature === undefined && row.shape !== 'timer' && row.shape !== 'spread'
+  return feature === undefined && row.kafkaJava === undefined && row.shape !== 'timer' && row.shape !== 'spread'
 }
 
 export async function startLimit(): Promise<Server> {

@@ -49,7 +49,7 @@ export function bodiesOf(request: RowRequest): (n: number) => Buffer {
 
 export const tagOf = (n: number): string => TAGS[n % TAGS.length]!
 export const keyOf = (n: number): string => `order-${n}`
-export const customerOf = (n: number): string => `customer-${n % 5_000}`
+export const customerOf = (n: number, customers = 5_000): string => `customer-${n % customers}`
 export const tenantOf = (n: number): string => `t${n % 50}`
 export const propertiesOf = (n: number) => ({ tenant: tenantOf(n), region: 'eu-west', version: '3' })
 

@@ -1,13 +1,8 @@
 /** Our client as the sender of a row; RealProducer.java is the same for Apache's. */
 import { once } from 'node:events'
-import {
-  Message,
-  type MessageInit,
-  Producer,
-  TransactionProducer,
-  selectMessageQueueByHash
-} from '../../../ts/index.js'
+import type { Message, MessageInit, Producer } from '../../../ts/index.js'
 import type { Connection } from '../connection.js'
+import { type Client, OWN_LIBRARY, loadClient } from './library.js'
 import { type RowRequest, bodiesOf, customerOf, keyOf, propertiesOf, tagOf } from './messages.js'
 import { type Row, topicsOf } from './rows.js'
 import type { Sender } from './saturate.js'
@@ -19,8 +14,9 @@ const commit = () => 'COMMIT_MESSAGE' as const
 const doNothing = () => {}
 
 /** Every shape but `spread` is one literal, because V8 treats an object that was spread differently. */
-function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => MessageInit | Message> {
+function shapesOf(client: Client, request: RowRequest): Record<Row['shape'], (n: number) => MessageInit | Message> {
   const { topic } = request
+  const { orderingKeys } = request.row
   const bodyOf = bodiesOf(request)
   const texts = request.bodies.map((_, n) => bodyOf(n).toString())
   const topics = topicsOf(request.row)
@@ -35,7 +31,7 @@ function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => Mess
     bare: n => ({ topic, body: bodyOf(n) }),
     event,
     spread: n => ({ ...event(n), flag: 1 }),
-    instance: n => new Message(event(n)),
+    instance: n => new client.Message(event(n)),
     text: n => ({ topic, body: texts[n % texts.length]!, tags: tagOf(n), keys: keyOf(n), properties: propertiesOf(n) }),
     identified: n => ({
       topic,
@@ -51,7 +47,7 @@ function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => Mess
       tags: tagOf(n),
       keys: keyOf(n),
       properties: propertiesOf(n),
-      orderingKey: customerOf(n)
+      orderingKey: customerOf(n, orderingKeys)
     }),
     timer: n => ({
       topic,
@@ -81,23 +77,28 @@ function streamSender(producer: Producer, inFlight: number, nextMessage: () => M
 }
 
 /** Starts a producer that lives as long as its process. */
-export async function startSender(connection: Connection, request: RowRequest): Promise<Sender> {
+export async function startSender(connection: Connection, request: RowRequest, library = OWN_LIBRARY): Promise<Sender> {
+  const client = loadClient(library)
+  const { selectMessageQueueByHash } = client
   const { shape, autoBatch, batchBytes, enableTrace, compressType, openTelemetry, transaction } = request.row
   const { call, namespace, emptyHook, wireCompression } = request.row
-  if (openTelemetry) (await import('./sampled-tracing.js')).traceSampled(0.01)
+  if (openTelemetry) (await import('./sampled-tracing.js')).traceSampled(0.01, library)
   const compression = compressType === undefined ? UNCOMPRESSED : { compressType }
   const wire = wireCompression && { wireCompression }
   const ofRow = { autoBatch, batchMaxBytes: batchBytes, enableTrace, namespace, ...compression, ...wire }
   const options = { ...connection, ...ofRow, producerGroup: 'real', sendMsgTimeout: 20_000 }
-  const message = shapesOf(request)[shape]
+  const message = shapesOf(client, request)[shape]
   const calls = { callsInFlight: request.inFlight, messagesPerCall: 1 }
   let next = 0
   if (transaction) {
-    const producer = new TransactionProducer({ ...options, transactionListener: { checkLocalTransaction: commit } })
+    const producer = new client.TransactionProducer({
+      ...options,
+      transactionListener: { checkLocalTransaction: commit }
+    })
     await producer.start()
     return { ...calls, send: () => producer.sendMessageInTransaction(message(next++), commit) }
   }
-  const producer = new Producer(options)
+  const producer = new client.Producer(options)
   if (emptyHook) {
     producer.registerSendMessageHook({ hookName: 'bench', sendMessageBefore: doNothing, sendMessageAfter: doNothing })
   }

@@ -17,6 +17,8 @@ export interface Row {
   readonly emptyHook?: true
   readonly autoBatch?: true
   readonly inFlight?: number
+  /** How many ordering keys the shape `ordered` has, if not 5,000. */
+  readonly orderingKeys?: number
   /** The number of topics, which get messages in turn. Only our client has this. */
   readonly topics?: number
   /** The producer's `batchMaxBytes`. */
@@ -32,6 +34,8 @@ export interface Row {
   readonly wireCompression?: true
   /** Settings of `node-rdkafka`'s producer, in place of those for `production`. */
   readonly librdkafka?: Readonly<Record<string, number | boolean>>
+  /** Settings of Kafka's Java producer. A row that has them runs only with that. */
+  readonly kafkaJava?: Readonly<Record<string, number>>
   /** Set if it runs only with our client on our broker. */
   readonly onlyOurs?: true
   /** Set if Java's client has nothing like it. */
@@ -47,6 +51,11 @@ export const EVENT: Row = { name: 'key, tags and properties', shape: 'event', ka
 
 export const AUTO_BATCH: Row = { name: 'with autoBatch', shape: 'event', autoBatch: true, kafkaCall: 32 }
 
+export const MANY_IN_FLIGHT: Row = { name: '8,192 in flight', shape: 'event', inFlight: 8_192, kafkaCall: 1 }
+
+/** Most sends find an earlier one with their key in flight. */
+export const FEW_KEYS: Row = { name: '100 ordering keys', shape: 'ordered', orderingKeys: 100 }
+
 /** A producer that is tuned for throughput. */
 export const LARGE_BATCHES: Row = {
   name: 'batches of 256 KiB, 8,192 in flight',
@@ -61,11 +70,18 @@ export const LARGE_BATCHES: Row = {
 export const ROWS: readonly Row[] = [
   { name: 'bare buffer', shape: 'bare', kafkaCall: 1 },
   EVENT,
-  { name: '8,192 in flight', shape: 'event', inFlight: 8_192, kafkaCall: 1 },
+  MANY_IN_FLIGHT,
   { name: 'ordering key', shape: 'ordered', kafkaCall: 1 },
+  FEW_KEYS,
   { name: '50 topics', shape: 'event', topics: 50, notInJava: true },
   AUTO_BATCH,
   LARGE_BATCHES,
+  {
+    name: 'tuned Kafka',
+    shape: 'event',
+    inFlight: 8_192,
+    kafkaJava: { 'batch.size': 1_000_000, 'send.buffer.bytes': -1 }
+  },
   { name: 'ordering key, autoBatch', shape: 'ordered', autoBatch: true, kafkaCall: 32 },
   { name: 'object spread', shape: 'spread', notInJava: true, kafkaCall: 1 },
   { name: 'API: text body', shape: 'text', onlyOurs: true },

@@ -6,10 +6,10 @@ import {
   type SpanExporter,
   TraceIdRatioBasedSampler
 } from '@opentelemetry/sdk-trace-base'
-import { instrument } from '../../../ts/telemetry/opentelemetry.js'
+import { OWN_LIBRARY, loadTelemetry } from './library.js'
 
 /** Traces this process with OpenTelemetry's SDK. Spans are dropped at the exporter, whose cost is not the client's. */
-export function traceSampled(share: number): void {
+export function traceSampled(share: number, library = OWN_LIBRARY): void {
   const exporter: SpanExporter = {
     export: (_spans, done) => done({ code: ExportResultCode.SUCCESS }),
     shutdown: () => Promise.resolve()
@@ -19,5 +19,5 @@ export function traceSampled(share: number): void {
     new BasicTracerProvider({ sampler, spanProcessors: [new BatchSpanProcessor(exporter)] })
   )
   propagation.setGlobalPropagator(new W3CTraceContextPropagator())
-  instrument()
+  loadTelemetry(library).instrument()
 }

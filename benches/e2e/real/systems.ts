@@ -63,7 +63,10 @@ async function createTopics(server: Parameters<typeof createTopic>[0], topics: r
   await Promise.all(topics.map(topic => createTopic(server, topic)))
 }
 
-export async function withOurClient(server: BenchServer): Promise<Server> {
+export async function withOurClient(
+  server: BenchServer,
+  startLoad: (nameServer: string) => Load | Promise<Load> = ourLoad
+): Promise<Server> {
   await createTopic(server, REAL_TOPIC)
   return {
     get pids() {
@@ -74,7 +77,7 @@ export async function withOurClient(server: BenchServer): Promise<Server> {
     },
     withLoad: eachInNew(async () => {
       await untilRouted(server, REAL_TOPIC)
-      return ourLoad(`127.0.0.1:${server.nameServerPort}`)
+      return startLoad(`127.0.0.1:${server.nameServerPort}`)
     }),
     createTopics: topics => createTopics(server, topics),
     free: () => freeLog(server, REAL_TOPIC, { backlog: 0, bodyBytes: 0 }),
@@ -126,23 +129,26 @@ async function startReplicated(): Promise<Server> {
 
 const startMixed = async () => withOurClient(await startApache())
 export const everyRow = () => true
+const isOurs = (row: Row): boolean => row.kafkaJava === undefined
+const isOnApache = (row: Row): boolean => isOurs(row) && !row.onlyOurs
+const isInKafkaJava = (row: Row): boolean => !isOurs(row) || (row.kafkaCall !== undefined && !row.notInJava)
 
 /** Each installs what its system needs, or rejects. */
 export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
   ours: async () => ({
     versions: NODE,
     kind: 'native',
-    has: everyRow,
+    has: isOurs,
     start: async () => withOurClient(await startNative({ traceTopicEnable: true }))
   }),
   limit: async () => ({ versions: NODE, kind: 'limit', has: hasLimit, start: startLimit }),
   async mixed() {
     await peerClassPath()
-    return { versions: `${NODE}, ${APACHE}`, kind: 'jvm', has: row => !row.onlyOurs, start: startMixed }
+    return { versions: `${NODE}, ${APACHE}`, kind: 'jvm', has: isOnApache, start: startMixed }
   },
   async apache() {
     await peerClassPath()
-    return { versions: APACHE, kind: 'jvm', has: row => !row.onlyOurs && !row.notInJava, start: startApachesPair }
+    return { versions: APACHE, kind: 'jvm', has: row => isOnApache(row) && !row.notInJava, start: startApachesPair }
   },
   async kafka() {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
@@ -159,7 +165,7 @@ export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
       const server = await startKafka(classPath)
       return withJvm(server, Load.kafkaJava(classPath, server.address))
     }
-    return { versions: version, kind: 'jvm', has: row => row.kafkaCall !== undefined && !row.notInJava, start }
+    return { versions: version, kind: 'jvm', has: isInKafkaJava, start }
   },
-  replicated: async () => ({ versions: NODE, kind: 'native', has: everyRow, start: startReplicated })
+  replicated: async () => ({ versions: NODE, kind: 'native', has: isOurs, start: startReplicated })
 }
