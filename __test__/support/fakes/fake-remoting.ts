@@ -161,6 +161,7 @@ export class FakeRemoting implements Remoting {
     mayShare: boolean,
     waiter: RequestWaiter
   ): number {
+    if (this.closed) throw new ClientStateError('the client is closed')
     const sends = this.#read(address, template, entries)
     this.batches.push({ count: sends.length, mayShare, waiter })
     for (const [entry, send] of sends.entries())
