@@ -1,3 +1,4 @@
+import { abortable } from '../abortable.js'
 import { isDenialAsSystemError } from '../causes.js'
 import {
   AbortedError,
@@ -138,6 +139,8 @@ export class RemotingClient {
   readonly #tunnelAdvice: TunnelAdvice | undefined
   readonly #foreignServers = new ForeignServers()
   readonly #oldServers = new OldServers()
+  /** The requests that ask for a server's version, by its address and their timeout. */
+  readonly #probes = new Map<string, Promise<RemotingCommand>>()
 
   constructor(options: RemotingClientOptions = {}) {
     const { tls, credentials, rpcHooks, namespaceV2 } = options
@@ -301,7 +304,13 @@ export class RemotingClient {
     options: InvokeOptions
   ): Promise<RemotingCommand> {
     const startMs = timers.now()
-    await this.invoke(address, probe, options)
+    const key = `${address} ${options.timeoutMs}`
+    let probing = this.#probes.get(key)
+    if (probing === undefined) {
+      probing = this.invoke(address, probe, { ...options, signal: undefined }).finally(() => this.#probes.delete(key))
+      this.#probes.set(key, probing)
+    }
+    await abortable(`request ${request.code} to ${address}`, probing, options.signal)
     const spentMs = options.hasIdleTimeout === true ? 0 : Math.floor(timers.now() - startMs)
     return this.invoke(address, request, { ...options, timeoutMs: Math.max(1, options.timeoutMs - spentMs) })
   }

@@ -121,6 +121,8 @@ export class FakeRemoting implements Remoting {
   /** Addresses whose connections were given up. */
   readonly left: string[] = []
   readonly #templates: SendTemplateFields[] = []
+  opens = 0
+  #closes = 0
   readonly #levels: number[] = []
   readonly #sends: FakeSend[] = []
   /** Of all sends, also of those that a test has removed from `sends`. */
@@ -161,7 +163,7 @@ export class FakeRemoting implements Remoting {
     mayShare: boolean,
     waiter: RequestWaiter
   ): number {
-    if (this.closed) throw new ClientStateError('the client is closed')
+    if (this.#isUnused) throw new ClientStateError('the client is closed')
     const sends = this.#read(address, template, entries)
     this.batches.push({ count: sends.length, mayShare, waiter })
     for (const [entry, send] of sends.entries())
@@ -286,8 +288,15 @@ export class FakeRemoting implements Remoting {
     this.left.push(address)
   }
 
+  /** Whether all clients of {@link registryOf} have closed it. That of a message trace is a second one. */
+  get #isUnused(): boolean {
+    return this.opens > 0 && this.#closes >= this.opens
+  }
+
   async close(): Promise<void> {
     this.closed = true
+    this.#closes++
+    if (!this.#isUnused) return
     for (const [waiter, { onFailed }] of this.#outcomes.splice(0)) {
       // A test may have responded to a whole batch at once.
       if (!(waiter instanceof EntryBatch && waiter.isEnded)) onFailed(new ClientStateError('the client is closed'))
@@ -352,7 +361,10 @@ export function routeBody(brokers: Readonly<Record<string, number>>, perm = 6): 
 
 /** A registry whose instances use this remoting. */
 export function registryOf(remoting: FakeRemoting): ClientRegistry {
-  return new ClientRegistry((_config: ClientConfig) => remoting)
+  return new ClientRegistry((_config: ClientConfig) => {
+    remoting.opens++
+    return remoting
+  })
 }
 
 /** Lets everything run that waits for nothing but its turn. */

@@ -1,4 +1,4 @@
-import { abortable } from '../../client/abortable.js'
+import { abortable } from '../../abortable.js'
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { counted } from '../../format.js'
 import type { MessageExt } from '../../message/message-ext.js'

@@ -1,4 +1,4 @@
-import { abortable } from '../../client/abortable.js'
+import { abortable } from '../../abortable.js'
 import {
   ConnectionError,
   InvalidArgumentError,

@@ -1,5 +1,5 @@
 import { checkedSignal } from '../../abort-listeners.js'
-import { abortable } from '../../client/abortable.js'
+import { abortable } from '../../abortable.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { withoutNamespace } from '../../client/namespace.js'

@@ -1,5 +1,5 @@
-import { checkedSignal, listenToAbort, stopListening } from '../abort-listeners.js'
-import { AbortedError } from '../errors.js'
+import { checkedSignal, listenToAbort, stopListening } from './abort-listeners.js'
+import { AbortedError } from './errors.js'
 
 /**
  * Waits for a promise until a signal fires. The underlying operation is not cancelled.
