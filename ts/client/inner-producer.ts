@@ -21,7 +21,10 @@ const ATTEMPTS = 3
 const ATTEMPT_MS = 3_000
 const COMPRESS_FROM_BYTES = 4_096
 
-/** The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`), but each attempt has the whole timeout. */
+/**
+ * The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`), but each attempt has the whole
+ * timeout.
+ */
 export const INNER_SEND_SETTINGS: Omit<SendSettings, 'producerGroup' | 'unitMode'> = {
   namespace: undefined,
   createTopicKey: DEFAULT_TOPIC,
@@ -59,8 +62,8 @@ export interface InnerPlace extends Pick<SendPlan, 'mq' | 'keepsFirstQueue' | 'b
 
 /**
  * The internal producer of each client instance (`impl/factory/MQClientInstance.java#defaultMQProducer`): its group is
- * in every heartbeat. `Admin` sends with it, and so do consumers: their trace records, and the retry copies that a broker
- * refuses to send back.
+ * in every heartbeat. `Admin` sends with it, and so do consumers: their trace records, and the retry copies that a
+ * broker refuses to send back.
  */
 export class InnerProducer implements ProducerInner {
   readonly #instance: ClientInstance

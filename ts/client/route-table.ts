@@ -100,8 +100,8 @@ export class RouteTable {
   }
 
   /**
-   * The last known address of a broker, used or not: the one with `brokerId`, or the next id if that slave is absent, or else any
-   * (`impl/factory/MQClientInstance.java#findBrokerAddressInSubscribe`).
+   * The last known address of a broker, used or not: the one with `brokerId`, or the next id if that slave is absent,
+   * or else any (`impl/factory/MQClientInstance.java#findBrokerAddressInSubscribe`).
    */
   findBroker(brokerName: string, brokerId: number): FoundBroker | undefined {
     const addresses = this.#brokerAddrs.get(brokerName) ?? this.#unusedBrokerAddrs.get(brokerName)

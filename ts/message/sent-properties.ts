@@ -19,8 +19,7 @@ const entryNames = Array.from({ length: 16 }, () => new RepeatedText())
 
 /**
  * A snapshot of a message's properties, with the unique id and the namespace of one send. They are written as bytes,
- * and
- * become a string only on demand.
+ * and become a string only on demand.
  */
 export class SentProperties {
   /** An upper bound on their encoded form. */

@@ -10,6 +10,7 @@ import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import { checkQueue, maxOffset, minOffset, searchOffset } from '../client/queue-queries.js'
+import type { Bulk } from '../client/send/bulk.js'
 import { Sender } from '../client/send/sender.js'
 import { ServiceState } from '../client/service-state.js'
 import { checkGroup } from '../client/validators.js'
@@ -36,9 +37,9 @@ import { recallMessage } from './recall.js'
 import type { RequestCallback, SendTo } from './request/request.js'
 import { PendingRequests } from './request/request.js'
 import type { SendArguments } from './send/arguments.js'
-import { NO_ARGUMENTS, hasCallback, readLimits, readSendArguments } from './send/arguments.js'
+import { NO_ARGUMENTS, hasCallback, inBulk, readLimits, readSendArguments } from './send/arguments.js'
 import type { ManyMessages, MessageList, Messages, OneMessage, Sendable } from './send/content.js'
-import { checkedMessages, isList, toMessage } from './send/content.js'
+import { checkedMessages, isList, toMessage, withOwnBody } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { listSettings } from './batch/auto-batch.js'
 import { sendList } from './batch/send-list.js'
@@ -455,7 +456,7 @@ export class Producer<Body = MessageBody> {
   ): GivenTopic<Topic, MessageWritable<Body>, TopicWritable<Topic>>
   asWritable(options: WritableOptions<string | TopicDefinition> = {}): MessageWritable<Body> {
     return new MessageWritable<Body>(
-      (message, bulk, listener) => this.#running().sendChunk(message, bulk, listener),
+      (message, bulk, listener) => this.#sendChunk(message, bulk, listener),
       this.#config.serializer,
       options,
       this.#config.logger
@@ -572,6 +573,16 @@ export class Producer<Body = MessageBody> {
     }
   }
 
+  /** A subclass or a mock that has replaced `send()` gets the messages of streams too. */
+  #sendChunk(message: Message, bulk: Bulk, listener: ResultListener<SendResult>): void {
+    const sending = this.send === OWN_SEND ? this.#running() : undefined
+    if (sending?.shows(message) === false) return sending.sendBorrowed(message, bulk, listener)
+    this.send(withOwnBody(message.clone()), inBulk(bulk)).then(
+      result => listener.notify(undefined, result),
+      (error: unknown) => listener.notify(asRocketMQError(error), undefined)
+    )
+  }
+
   readonly #sendTo: SendTo = (message, { mq, selector, arg }, limits, callback) => {
     if (mq !== undefined) this.send(message, mq, limits, callback)
     else if (selector !== undefined) this.send(message, selector, arg, limits, callback)
@@ -629,3 +640,5 @@ export class Producer<Body = MessageBody> {
     if (instance.ended) context.sender.checkClosed()
   }
 }
+
+const OWN_SEND = Producer.prototype.send

@@ -80,7 +80,8 @@ export interface TopicWritable<Topic extends AnyTopic> extends MessageWritable<u
  * Writes complete immediately while the messages in flight are within the limits, and within the window of their
  * connection. A chunk may be changed once its write has completed. `finish` is emitted once every
  * message is acknowledged. The first failure destroys the stream with a `WriteError` that contains the message; other
- * messages may still be in flight. Resume from {@link acknowledgedUpTo}. The rate of a quota only slows the stream down.
+ * messages may still be in flight. Resume from {@link acknowledgedUpTo}. The rate of a quota only slows the stream
+ * down.
  */
 export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #send: SendChunk
@@ -92,7 +93,9 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   #hasWarned = false
   readonly #positions = new StreamPositions()
   #bytes = 0
-  /** They complete a write that is blocked, and the final flush. Promises give those the async context of their calls. */
+  /**
+   * They complete a write that is blocked, and the final flush. Promises give those the async context of their calls.
+   */
   #resume: (() => void) | undefined
   #finish: (() => void) | undefined
 

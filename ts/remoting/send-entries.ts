@@ -1,6 +1,6 @@
 /**
- * The form in which a send is written once. Our broker reads it as it is, and for others the addon makes Apache's request
- * of it. `crates/codec/src/message/sends.rs` has the layout.
+ * The form in which a send is written once. Our broker reads it as it is, and for others the addon makes Apache's
+ * request of it. `crates/codec/src/message/sends.rs` has the layout.
  *
  * @packageDocumentation
  */

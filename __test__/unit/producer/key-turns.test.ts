@@ -3,11 +3,12 @@ import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { AbortedError, type SendError, TimeoutError } from '../../../ts/errors.js'
+import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { timers } from '../../../ts/timers.js'
 import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
-import { settle } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { bodiesOf, refused, stored } from '../../support/fakes/lists.js'
 import { until } from '../../support/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
@@ -292,4 +293,37 @@ describe('the sends of a key on our broker', () => {
     await Promise.all(sends)
     await producer.shutdown()
   })
+})
+
+it('a broker that shares frames but checks no order gets one request of a key at a time', async () => {
+  const remoting = new FakeRemoting()
+  remoting.route({ T: { a: 1 } })
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+  remoting.onSend = send => stored(send)
+  await using producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
+  await producer.start()
+  await producer.send(keyed('0'))
+  await settle()
+  remoting.onSend = () => undefined
+  const sends = [producer.send(keyed('1'))]
+  await settle()
+  sends.push(producer.send(keyed('2')), producer.send(keyed('3')))
+  await settle()
+  remoting.onSend = send => stored(send)
+  refused(remoting.sends[1]!, 2, 'busy')
+  await Promise.all(sends)
+  assert.deepEqual(remoting.sends.flatMap(bodiesOf), ['0', '1', '1', '2', '3'])
+})
+
+it('a thousand queues with a send each take no large buffers', async () => {
+  const { remoting, producer, hold } = await warmProducer({}, { a: 1_000 })
+  hold()
+  const before = process.memoryUsage().arrayBuffers
+  const sends = Array.from({ length: 2_000 }, () => producer.send({ topic: 'T', body: 'small' }))
+  await settle()
+  const grownBytes = process.memoryUsage().arrayBuffers - before
+  assert.deepEqual([remoting.sends.length, grownBytes < 8 << 20], [1_000, true], `${grownBytes} bytes`)
+  for (const send of remoting.sends) stored(send)
+  await Promise.all(sends)
+  await producer.shutdown()
 })

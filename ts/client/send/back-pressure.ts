@@ -27,7 +27,8 @@ interface WaitingSend {
 /**
  * Bounds what a producer has in flight, in sends and in bytes
  * (`impl/producer/DefaultMQProducerImpl.java#executeAsyncMessageSend`). One-way sends that wait for the socket have no
- * deadline, so they hold back only further one-way sends. Otherwise a stalled broker would stop the sends to all others.
+ * deadline, so they hold back only further one-way sends. Otherwise a stalled broker would stop the sends to all
+ * others.
  */
 export class BackPressure {
   readonly #maxSends: number

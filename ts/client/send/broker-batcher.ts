@@ -65,7 +65,9 @@ export class BrokerBatcher {
     return this.inFlight === 0 && this.#open === undefined && this.lists.isEmpty && this.#slabs.isEmpty
   }
 
-  /** Whether a send has to keep behind the earlier requests of its key, also of those from before its broker was known. */
+  /**
+   * Whether a send has to keep behind the earlier requests of its key, also of those from before its broker was known.
+   */
   takesTurn({ turns }: SendQueue, content: SendContent): boolean {
     const keys = turnKeysOf(content)
     return keys !== undefined && (this.master.mayReorder || turns.has(keys))
@@ -129,7 +131,9 @@ export class BrokerBatcher {
     requests.submit()
   }
 
-  /** Gives entries to the connection. Returns the token of their requests, or undefined if the waiter gets a failure. */
+  /**
+   * Gives entries to the connection. Returns the token of their requests, or undefined if the waiter gets a failure.
+   */
   submitEntries(
     address: string,
     entries: Buffer,

@@ -56,7 +56,9 @@ export class SendContent implements SendFields {
   declare orderingKey: string | undefined
   /** The keys whose order it keeps, if that is not its own: those of a batch, or the argument of a hash selector. */
   declare turnKeys: string | readonly string[] | undefined
-  /** Whether its body is compressed, and it has waited so long for its key that it cannot wait for a turn of its own. */
+  /**
+   * Whether its body is compressed, and it has waited so long for its key that it cannot wait for a turn of its own.
+   */
   declare isOverdue: boolean
   /** The priority that decides the queue, unless the caller or a key does. */
   declare priority: number | undefined
@@ -141,8 +143,7 @@ function addSpecial(message: Message, content: SendContent): void {
  * The content of a list; never compressed, as in Java.
  *
  * @param outer the list as one message: its body is the encoded messages. It has their priority and the ordering key of
- * the
- *   first one, because Apache's proxy checks the type of a topic against the header alone
+ *   the first one, because Apache's proxy checks the type of a topic against the header alone
  */
 export function contentOfList(
   outer: Message,

@@ -5,7 +5,9 @@ import type { RetryTimer } from './retry-timer.js'
 const EXACT_BELOW_MS = 1_000
 const STEP_MS = 10
 
-/** The time that a send has. It gets back, once, the time in which only a blocked event loop has kept it from leaving. */
+/**
+ * The time that a send has. It gets back, once, the time in which only a blocked event loop has kept it from leaving.
+ */
 export class Deadline {
   readonly #retryTimer: RetryTimer
   #startMs: number

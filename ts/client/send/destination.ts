@@ -76,7 +76,10 @@ export class Destination {
     return table.get(this.mq!.topic)?.messageQueues.some(mq => this.#isWorkingElsewhere(mq)) === true
   }
 
-  /** An attempt may be stored. A broker that is not replaced when it fails would use up the timeout, so then it may still move. */
+  /**
+   * An attempt may be stored. A broker that is not replaced when it fails would use up the timeout, so then it may
+   * still move.
+   */
   noteArrival(): void {
     if (this.mayMove && this.#sender.instance.masters.failsOver(this.brokerName)) this.binding = 'broker'
   }

@@ -164,7 +164,9 @@ export class EntryBatch extends Batch implements RequestWaiter {
     this.#endOneways()
   }
 
-  /** The request may have left, so the send keeps its position. If it still waits for its connection, it is taken back. */
+  /**
+   * The request may have left, so the send keeps its position. If it still waits for its connection, it is taken back.
+   */
   protected abort(position: number): void {
     const { instance } = this.sender
     if (!this.positions.has(position, Trait.IsSend)) this.sendAt(position).handleAbort()

@@ -17,7 +17,9 @@ import type { Sender } from './sender.js'
 
 /** An operator may raise the broker's limit. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
-/** A broker that has refused a list and stored its messages may only have recovered meanwhile. Each repeat doubles this. */
+/**
+ * A broker that has refused a list and stored its messages may only have recovered meanwhile. Each repeat doubles this.
+ */
 const FIRST_PAUSE_MS = 10_000
 /** For so long after it was last overloaded, a broker that drops the responses to lists gets single sends. */
 const OVERLOAD_MEMORY_MS = 10_000
@@ -229,7 +231,8 @@ export class ListSupport {
   #addedProperties(features: Features | undefined): Buffer {
     if (this.#stored === undefined || features === undefined || features.isOwn === true) return NO_PROPERTIES
     if (this.#added !== undefined) return this.#added
-    // A proxy replaces the broker's switch in a response with its own, which is off by default while the broker's is on.
+    // A proxy replaces the broker's switch in a response with its own, which is off by default while the broker's is
+    // on.
     const traceOn = this.#stored.traceOn || features.isProxy
     const cluster = this.#sender.instance.routes.clusterOf(this.#brokerName)
     const text =
@@ -244,7 +247,8 @@ export class ListSupport {
   }
 
   /**
-   * Whether the broker gains by lists, and enough is known to make it treat a message in a list as it does a single one.
+   * Whether the broker gains by lists, and enough is known to make it treat a message in a list as it does a single
+   * one.
    */
   #knowsEnough(content: SendContent): boolean {
     const features = this.#features

@@ -34,7 +34,8 @@ export class PriorityTopics {
     let check = this.#checks.get(topic)
     if (check === undefined) this.#checks.set(topic, (check = { kind: undefined, pending: undefined, recheckAtMs: 0 }))
     const overdueMs = timers.now() - check.recheckAtMs
-    // A steady sender never waits for a recheck. After a pause, a whole burst could lose its priorities before the response.
+    // A steady sender never waits for a recheck. After a pause, a whole burst could lose its priorities before the
+    // response.
     if (overdueMs >= RECHECK_MS && check.kind !== 'priority' && check.pending === undefined) check.kind = undefined
     if (check.kind === 'priority') this.#sender.table.get(topic)?.notePriorities()
     if (overdueMs >= 0) check.pending ??= this.#lookUp(topic, check)

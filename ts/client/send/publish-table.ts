@@ -85,7 +85,9 @@ export class PublishTable implements ProducerInner {
     this.#lastTopic = undefined
   }
 
-  /** A send has failed, so the brokers of the template may be unable to create its topic. Only its own route counts now. */
+  /**
+   * A send has failed, so the brokers of the template may be unable to create its topic. Only its own route counts now.
+   */
   distrustTemplate(name: string): void {
     const topic = this.wireTopic(name)
     const route = this.#creations.delete(topic) ? this.#instance.routes.get(topic) : undefined

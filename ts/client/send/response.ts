@@ -91,7 +91,10 @@ export function readSendResult(
   return positions === undefined ? result : withPositions(result, positions)
 }
 
-/** Where one message of a send is stored. `firstId` is the `msgId` of its first copy, if an earlier send has stored that. */
+/**
+ * Where one message of a send is stored. `firstId` is the `msgId` of its first copy, if an earlier send has stored
+ * that.
+ */
 type Position = readonly [queueId: number, queueOffset: string, firstId?: string]
 
 /** The positions of a result's messages, if they are not consecutive because one was a duplicate. */

@@ -49,7 +49,10 @@ import type { SendPlan } from './types.js'
 import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
 import { type Wait, type WaitLimit, errorOf, limitOf, waitOf } from './waits.js'
 
-/** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
+/**
+ * The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the
+ * original.
+ */
 const MAX_TRANSIT_MS = 10_000
 /** A bulk send has no deadline. This is enough for the largest message at 1 Mbit/s. */
 const MAX_BULK_TRANSIT_MS = 40_000
@@ -74,11 +77,13 @@ type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'held' | 'inFl
 /**
  * A send with state of its own: one that has to wait, has failed once, or is a request of its own.
  *
- * `waits.ts` says what it waits for, `retries.ts` whether a failed attempt is followed by another, and {@link Destination} where that goes.
+ * `waits.ts` says what it waits for, `retries.ts` whether a failed attempt is followed by another, and {@link
+ * Destination} where that goes.
  *
  * Retries differ from Java's in three more ways. Java retries an asynchronous send on another broker with the original
  * queue id; this uses the id of the newly chosen queue. Java chooses among the queues it knew at first; this uses the
- * current ones. Java throws `RemotingTooMuchRequestException` when time runs out; here the SendError lists the attempts.
+ * current ones. Java throws `RemotingTooMuchRequestException` when time runs out; here the SendError lists the
+ * attempts.
  */
 export class Send implements QueuedSend, TurnHolder, AbortListener {
   serial = 0
@@ -455,7 +460,9 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     return decide({ ...this.#situation, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
   }
 
-  /** Whether its timeout would probably end a repeat in flight, which turns a certain refusal into an unknown outcome. */
+  /**
+   * Whether its timeout would probably end a repeat in flight, which turns a certain refusal into an unknown outcome.
+   */
   get #wouldBeCutOff(): boolean {
     const attempts = this.#attempts!
     if (this.isBulk || attempts.mayBeStored || attempts.last.outcome !== 'refused') return false

@@ -10,8 +10,8 @@ export const AUTO_BATCH_OPTIONS = {
    */
   autoBatch: bool(false),
   /**
-   * Maximum size of a batch in bytes, including properties. Unless you set it, the sends with an ordering key may fill
-   * 250 KiB. @default 32768
+   * Maximum size of a batch in bytes, including properties. Unless you set it, that is 250 KiB for sends with an
+   * ordering key, and for all without `autoBatch: true`. @default 32768
    */
   batchMaxBytes: int(32 * 1024, 1, 2 * 1024 * 1024),
   /** Maximum number of messages in a batch. @default 1024 */

@@ -127,7 +127,9 @@ function sendAgain(received: MessageExt): Message {
   return message
 }
 
-/** @throws InvalidArgumentError if the broker would not check the message's id, or a duplicate would never get its reply */
+/**
+ * @throws InvalidArgumentError if the broker would not check the message's id, or a duplicate would never get its reply
+ */
 export function checkMayHaveId(message: Message): void {
   const isRequest = specialOf(message, MessageConst.CORRELATION_ID) !== undefined
   if (isRequest || specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG)

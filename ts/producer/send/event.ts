@@ -14,8 +14,9 @@ import { instrumentedSends } from './instrumented.js'
 import type { SendResult } from '../../client/send/result.js'
 
 /**
- * The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. `start` and `end` enclose the
- * synchronous part of the send, in which stores that are bound to `start` are active. A subscriber that throws does not stop the send.
+ * The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. `start` and
+ * `end` enclose the synchronous part of the send, in which stores that are bound to `start` are active. A subscriber
+ * that throws does not stop the send.
  */
 export interface SendEvent {
   /** `ip@instanceName` of the client. */

@@ -18,8 +18,8 @@ export function hasJobFields(message: Message): boolean {
 }
 
 /**
- * Decides whether a message is sent with its priority, and reports each kind of field that has no effect once. Such a field may be the
- * application's own, so it never fails a send or overrides a chosen queue or an ordering key.
+ * Decides whether a message is sent with its priority, and reports each kind of field that has no effect once. Such a
+ * field may be the application's own, so it never fails a send or overrides a chosen queue or an ordering key.
  */
 export class JobFields {
   readonly #context: ProducerContext
@@ -57,7 +57,9 @@ export class JobFields {
     return admitted
   }
 
-  /** Reports a list with the hosts' property for a delay. Apache's broker ignores that, and ours decides by the topic. */
+  /**
+   * Reports a list with the hosts' property for a delay. Apache's broker ignores that, and ours decides by the topic.
+   */
   checkStartTimes(messages: readonly Message[]): void {
     const name = MessageConst.START_DELIVER_TIME
     const delayed = messages.find(message => specialOf(message, name) !== undefined)
@@ -66,7 +68,10 @@ export class JobFields {
     this.#report(delayed.topic, name, text)
   }
 
-  /** The messages of `sendBatch()`. It waits for the topic's type, because splitting them by priority changes their order. */
+  /**
+   * The messages of `sendBatch()`. It waits for the topic's type, because splitting them by priority changes their
+   * order.
+   */
   async forBatches(messages: readonly Message[], args: SendArguments): Promise<readonly Message[]> {
     const admitted = messages.map(message => this.forMessage(message, args))
     const keeps = this.undecided(admitted)
@@ -85,8 +90,9 @@ export class JobFields {
   }
 
   /**
-   * For admitted messages whose topic's type is not known yet: resolves to whether they keep their priorities, and never rejects. They
-   * must wait for it, because a broker would put them all into one queue of any topic, and Apache's proxy would reject them.
+   * For admitted messages whose topic's type is not known yet: resolves to whether they keep their priorities, and
+   * never rejects. They must wait for it, because a broker would put them all into one queue of any topic, and Apache's
+   * proxy would reject them.
    */
   undecided(messages: readonly Message[]): Promise<boolean> | undefined {
     const topic = messages.find(hasPriorityField)?.topic

@@ -4,7 +4,7 @@ import type { SendResult } from '../../client/send/result.js'
 import type { SendMode } from '../../client/send/retries.js'
 import type { ResultListener, SendPlan } from '../../client/send/types.js'
 import { checkMessageContent, checkSendTopic } from '../../client/validators.js'
-import { InvalidArgumentError, type RocketMQError } from '../../errors.js'
+import { InvalidArgumentError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -55,15 +55,16 @@ export class Sending<Body> {
     return this.#turn !== undefined || mustYield() ? this.#inOwnTurn(sent) : sent
   }
 
-  /** Sends the chunk of a stream, which may change once this has returned. It needs no promise, and usually no copy. */
-  sendChunk(message: Message, bulk: Bulk, listener: ResultListener<SendResult>): void {
-    const isKept = this.#mayKeepMessages || isTraced() || this.context.tracer !== undefined || hasJobFields(message)
-    if (!isKept)
-      return void this.#sendOne(message, { bulk, callback: listener, isBodyBorrowed: true }, 'promise', undefined)
-    this.send(withOwnBody(message.clone()), { bulk })!.then(
-      result => listener.notify(undefined, result),
-      (error: RocketMQError) => listener.notify(error, undefined)
-    )
+  /** Whether code of the application would see this message, and might keep it. */
+  shows(message: Message): boolean {
+    return this.#mayKeepMessages || isTraced() || this.context.tracer !== undefined || hasJobFields(message)
+  }
+
+  /**
+   * Sends a message that it {@link shows} to nobody, and that may change after the call. That needs no promise or copy.
+   */
+  sendBorrowed(message: Message, bulk: Bulk, callback: ResultListener<SendResult>): void {
+    void this.#sendOne(message, { bulk, callback, isBodyBorrowed: true }, 'promise', undefined)
   }
 
   /** Hooks may keep a message, or send another one before it is written. So may a selector. */

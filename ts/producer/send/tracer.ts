@@ -37,8 +37,8 @@ export class TracedSend implements SendTrace {
 }
 
 /**
- * Records sends in the message trace (`client/trace/hook/SendMessageTraceHookImpl.java`). It is no hook, because hooks need a copy of
- * each message and rule out automatic batches.
+ * Records sends in the message trace (`client/trace/hook/SendMessageTraceHookImpl.java`). It is no hook, because hooks
+ * need a copy of each message and rule out automatic batches.
  */
 export class SendTracer {
   readonly #dispatcher: AsyncTraceDispatcher

@@ -1,7 +1,8 @@
-/** Sends with the usual options stay slots of their batch, and lose nothing when a failure gives them state. */
+/** Sends with the usual options stay positions in their batch, and lose nothing when a failure gives them state. */
 import assert from 'node:assert/strict'
 import { channel } from 'node:diagnostics_channel'
 import { getEventListeners } from 'node:events'
+import { finished } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { Send } from '../../../ts/client/send/send.js'
 import { Slabs } from '../../../ts/client/send/slab.js'
@@ -116,6 +117,26 @@ describe('a signal', () => {
     await other
     assert.deepEqual(ends, ['BrokerError', 'AbortedError', 'AbortedError', 'SEND_OK'])
   })
+})
+
+it('the chunks of a stream may share a buffer, whether they leave at once, wait or are repeated', async () => {
+  await using at = await setUp({ compressMsgBodyOverHowmuch: 1 << 20 })
+  const toRefuse = new Set(Buffer.from('ab'))
+  at.remoting.onSend = send => (toRefuse.delete(send.fields.body[0]!) ? refuse(send) : store(send))
+  const scratch = Buffer.alloc(70_000)
+  const stream = at.producer.asWritable()
+  for (const [topic, letter, bytes] of [
+    ['T', 'a', 10],
+    ['T', 'b', 70_000],
+    ['Cold', 'c', 10],
+    ['T', 'd', 10]
+  ] as const) {
+    await new Promise(resolve => stream.write({ topic, body: scratch.fill(letter).subarray(0, bytes) }, resolve))
+  }
+  scratch.fill('-')
+  await finished(stream.end())
+  const bodies = at.remoting.sends.map(({ fields }) => [...new Set(`${fields.body}`)].join(''))
+  assert.equal(bodies.toSorted().join(), 'a,a,b,b,c,d')
 })
 
 it('a serializer may reuse its buffer, however long the message is kept', async () => {
@@ -239,4 +260,11 @@ it('a traced send has the body that a subclass of Message computes', async t => 
   await using at = await setUp()
   await at.producer.send(new Computed(MESSAGE))
   assert.equal(`${at.remoting.sends[0]!.fields.body}`, 'computed')
+})
+
+it('a replaced send() gets the messages of a stream', async t => {
+  await using at = await setUp()
+  const { mock } = t.mock.method(at.producer, 'send')
+  await finished(at.producer.asWritable().end(MESSAGE))
+  assert.deepEqual([mock.callCount(), at.remoting.sends.length], [1, 1])
 })
