@@ -8,7 +8,7 @@ import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { timers } from '../../../ts/timers.js'
 import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
-import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { type FakeAnswer, FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { bodiesOf, refused, stored } from '../../support/fakes/lists.js'
 import { until } from '../../support/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
@@ -314,6 +314,30 @@ it('a broker that shares frames but checks no order gets one request of a key at
   await Promise.all(sends)
   assert.deepEqual(remoting.sends.flatMap(bodiesOf), ['0', '1', '1', '2', '3'])
 })
+
+for (const isRefused of [false, true]) {
+  it(`a one-way send that has waited for a ${isRefused ? 'refused' : 'stored'} one keeps its place when the broker becomes known`, async () => {
+    const remoting = new FakeRemoting()
+    remoting.route({ T: { a: 1 } })
+    let respond!: (answer: FakeAnswer) => void
+    const heartbeat = new Promise<FakeAnswer>(resolve => (respond = resolve))
+    remoting.answers.set(RequestCode.HEART_BEAT, () => heartbeat)
+    await using producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
+    await producer.start()
+    remoting.onSend = () => undefined
+    const sends: Promise<unknown>[] = [producer.send(keyed('1'))]
+    await until('it has left', () => remoting.sends.length === 1)
+    sends.push(producer.sendOneway(keyed('2')))
+    await settle()
+    respond({ extFields: { sharedSends: 'true', checksOrder: 'true' } })
+    await settle()
+    remoting.onSend = send => stored(send)
+    if (isRefused) refused(remoting.sends[0]!, 2, 'busy')
+    else stored(remoting.sends[0]!)
+    await Promise.all(sends)
+    assert.deepEqual(remoting.sends.flatMap(bodiesOf), isRefused ? ['1', '1', '2'] : ['1', '2'])
+  })
+}
 
 it('a thousand queues with a send each take no large buffers', async () => {
   const { remoting, producer, hold } = await warmProducer({}, { a: 1_000 })

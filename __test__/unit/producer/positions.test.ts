@@ -8,6 +8,7 @@ import { Send } from '../../../ts/client/send/send.js'
 import { Slabs } from '../../../ts/client/send/slab.js'
 import { AbortedError } from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
+import type { MessageQueue } from '../../../ts/message/message-queue.js'
 import { decodeProperties, userProperties } from '../../../ts/message/properties.js'
 import type { SendMessageContext } from '../../../ts/producer/hooks.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
@@ -100,6 +101,26 @@ describe('a signal', () => {
     assert.equal(getEventListeners(signal, 'abort').length, 1)
     await Promise.all(sends)
     assert.equal(getEventListeners(signal, 'abort').length, 0)
+  })
+
+  it('ends a send for good that its selector aborts after a wait', async () => {
+    await using at = await setUp()
+    const abort = new AbortController()
+    const select = (queues: readonly MessageQueue[]) => (abort.abort(), queues[0]!)
+    const sent = at.producer.send({ topic: 'Cold', body: 'a' }, select, 1, { signal: abort.signal })
+    await assert.rejects(sent, AbortedError)
+    await settle()
+    assert.equal(at.remoting.sends.length, 0)
+  })
+
+  it('ends a send for good that a hook aborts before it is stored again elsewhere', async () => {
+    await using at = await setUp({ retryAnotherBrokerWhenNotStoreOK: true })
+    const abort = new AbortController()
+    at.producer.registerSendMessageHook({ ...hookOf(() => undefined), sendMessageAfter: () => abort.abort() })
+    at.remoting.onSend = ({ pending }) => pending.onSent(10, 0, 0, 0, 'ID', true, undefined)
+    await assert.rejects(at.producer.send(MESSAGE, { signal: abort.signal }), AbortedError)
+    await settle()
+    assert.equal(at.remoting.sends.length, 1)
   })
 
   it('ends its own sends once, in their batch or in a retry, and no others', async () => {

@@ -33,7 +33,12 @@ const SLACK_MS = 10
  */
 export type ListOrder = 'none' | 'queue' | 'keys'
 
-/** Sends to one queue that leave as one request, in Apache's encoding. */
+/**
+ * Sends to one queue that leave as one request, in Apache's encoding.
+ *
+ * Assign no function literal to a field. V8 allocates such a function in the old heap, where it would keep the list
+ * alive until a full collection.
+ */
 export class ListBatch extends Batch implements TurnHolder {
   readonly queue: SendQueue
   readonly bulk: Bulk | undefined
@@ -47,8 +52,6 @@ export class ListBatch extends Batch implements TurnHolder {
   shortestMs = Infinity
   /** The time of each attempt, if that is not all the time that its send has. */
   readonly limitMs: number | undefined
-  /** Takes its request back, if that still waits for its connection. Set once it has left. */
-  withdraw: (() => void) | undefined = undefined
   readonly #header: ListHeader
   readonly #bytes: ListBytes
   readonly #maxBytes: number
@@ -59,6 +62,7 @@ export class ListBatch extends Batch implements TurnHolder {
   #sent: readonly number[] | undefined = undefined
   /** When the connection gives its request up. */
   #requestEndsMs = Infinity
+  #withdraw: (() => void) | undefined = undefined
   #isWithdrawn = false
   /** What its bulk counts for it while it is blocked. */
   #unsentBytes = 0
@@ -196,8 +200,13 @@ export class ListBatch extends Batch implements TurnHolder {
     return this.order === 'none' ? 0 : this.queue.sequence.take(this.batcher.master.features)
   }
 
-  /** The connection has its request, and gives that up after this time. */
-  left(requestMs: number): void {
+  /**
+   * The connection has its request, and gives that up after `requestMs`.
+   *
+   * @param withdraw takes the request back, if that still waits for its connection
+   */
+  left(requestMs: number, withdraw: () => void): void {
+    this.#withdraw = withdraw
     this.#requestEndsMs = this.#clock.nowMs + requestMs
     for (const position of this.#sent!) {
       if (this.isOpen(position) && this.positions.has(position, Trait.IsSend)) this.sendAt(position).onLeft()
@@ -298,7 +307,7 @@ export class ListBatch extends Batch implements TurnHolder {
   }
 
   #takeBack(): void {
-    if (!this.#isWithdrawn) this.withdraw?.()
+    if (!this.#isWithdrawn) this.#withdraw?.()
     this.#isWithdrawn = true
   }
 
@@ -322,7 +331,7 @@ export class ListBatch extends Batch implements TurnHolder {
   }
 
   #waitsForKey(position: number): void {
-    if (!this.#isPatient(position)) return this.#clock.alarm(this.#dueMs(position), this.#expire)
+    if (!this.#isPatient(position)) return this.#clock.alarm(this.#dueMs(position), this)
     // The stream's source waits once too much of it has not left.
     const bytes = this.positions.get(position, Column.BodyBytes) + MESSAGE_OVERHEAD_BYTES
     if (this.#unsentBytes > 0) this.bulk?.countUnsent(-1, 0)
@@ -348,10 +357,11 @@ export class ListBatch extends Batch implements TurnHolder {
     for (let position = 0; position < this.count; position++) {
       if (this.isOpen(position)) firstMs = Math.min(firstMs, this.#ownDueMs(position))
     }
-    this.#clock.alarm(firstMs, this.#expire)
+    this.#clock.alarm(firstMs, this)
   }
 
-  readonly #expire = (): void => {
+  /** The time of a send is over. */
+  onAlarm(): void {
     const nowMs = this.#clock.nowMs
     for (const position of this.openPositions()) {
       if (!this.isOpen(position) || this.#ownDueMs(position) > nowMs) continue

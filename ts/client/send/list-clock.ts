@@ -35,15 +35,15 @@ export class ListClock {
     this.#retryTimer.leave()
   }
 
-  /** Calls `task` once at this time, unless the alarm is already set for an earlier one. */
-  alarm(atMs: number, task: () => void): void {
+  /** Calls the listener once at this time, unless the alarm is already set for an earlier one. */
+  alarm(atMs: number, listener: { onAlarm(): void }): void {
     if (atMs >= this.#alarmAtMs) return
     this.#clearAlarm()
     this.#alarmAtMs = atMs
     const ring = (): void => {
       this.#clearAlarm()
       // If the event loop was blocked, responses that have come in time are read first.
-      timers.setImmediate(task)
+      timers.setImmediate(() => listener.onAlarm())
     }
     this.#timer = timers.setTimeout(ring, Math.max(0, atMs - this.nowMs))
   }

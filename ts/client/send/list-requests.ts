@@ -67,8 +67,7 @@ export class ListRequests implements RequestWaiter {
     this.#transfer = this.#window.begin(this.#bytes)
     const token = instance.remoting.hasHooks ? this.#submitToHooks(lists, to) : this.#submitEntries(lists)
     for (const [entry, list] of lists.entries()) {
-      if (token !== undefined) list.withdraw = () => instance.remoting.withdraw(to, token, entry)
-      list.left(this.#requestMs)
+      list.left(this.#requestMs, () => token !== undefined && instance.remoting.withdraw(to, token, entry))
     }
   }
 

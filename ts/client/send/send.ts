@@ -125,6 +125,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #dropsPriority = false
   #isProbe = false
   #gotGoAway = false
+  #isOnewayInTurn = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   /** Set while the call that made it has not returned. */
@@ -361,6 +362,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     }
     this.#notStoreOk = result
     this.#plan.observer?.attemptEnded(undefined, result)
+    // A hook may have aborted it.
+    if (this.isEnded) return this.#uncount(true)
     this.#attemptFailed(
       new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`),
       'stored'
@@ -411,9 +414,14 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     return this.turnKeys !== undefined && this.#place.mq !== undefined && this.#batcher.master.mayReorder
   }
 
-  /** A one-way send that takes a turn asks for a response too, because nothing else could end that turn. */
+  /**
+   * A one-way send that takes a turn asks for a response too, because nothing else could end that turn. That holds even
+   * if its broker then turns out to keep the order.
+   */
   get #getsResponse(): boolean {
-    return this.mode !== 'oneway' || this.#needsTurn
+    if (this.mode !== 'oneway' || this.#isOnewayInTurn) return true
+    const place = this.#place
+    return (this.#isOnewayInTurn = place.mq !== undefined && place.batcher.takesTurn(place.queue, this.#content))
   }
 
   get #hasIdleTimeout(): boolean {
@@ -602,7 +610,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     } catch (error) {
       return this.#fail(asRocketMQError(error))
     }
-    this.#enterFirst(mq)
+    // The selector may have aborted it.
+    if (!this.isEnded) this.#enterFirst(mq)
   }
 
   #enterFirst(mq: MessageQueue): void {
@@ -866,7 +875,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #hasReached(limit: WaitLimit): boolean {
     // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
     if (limit === 'stall') return this.#isStalled() && !this.#sendQueue!.hasAttemptInFlight
-    if (limit !== 'shutdown') return true
+    if (limit !== 'shutdown') return limit !== 'none'
     // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
     const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
     return this.#sender.isClosing && this.#needsTurn && silentMs >= this.#deadline.timeoutMs

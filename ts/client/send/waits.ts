@@ -18,20 +18,25 @@ import type { SendPlan } from './types.js'
 /**
  * When a wait ends, if what it is for does not come.
  *
- * - `timeout`: the send fails at its timeout. Time in which the event loop was blocked does not count.
- * - `mostOfTimeout`: after two thirds of its timeout the send leaves anyway, and the broker decides.
- * - `stall`: it has no deadline, and fails after five timeouts in which its queue has made no progress (`Stall`). A
- *   quota that only slows it is progress.
- * - `shutdown`: it has no deadline. Only a shutdown ends it, if it has a key and its broker is silent for a timeout.
+ * - `timeout`: the send fails at its timeout, or at `maxWaitMs` if its producer has that. Before its first attempt,
+ *   time in which the event loop was blocked does not count.
+ * - `mostOfTimeout`: after two thirds of its timeout the send leaves anyway, and the broker decides. If earlier sends
+ *   to its queue still hold it, it fails at its timeout.
+ * - `stall`: it has no deadline. It fails once its broker or name server has been unavailable for five timeouts, with
+ *   nothing stored in its queue (`Stall`). A quota that only slows it never ends it.
+ * - `shutdown`: it has no deadline. During a shutdown, one that waits alone for the turn of its key fails once its
+ *   broker has been silent for a timeout.
+ * - `none`: the wait has no limit, or this kind of send does not have it.
  *
- * A send that waits behind a failure fails with that failure, and not with the error of its wait. A shutdown fails at
- * once the sends that wait for an unavailable broker.
+ * While its send queue repeats a failed send, a send that reaches its limit fails with the error of that one. A
+ * shutdown fails at once the sends that wait for an unavailable broker, and a bulk send fails with an earlier one of
+ * its bulk. Once a send is in a list, `autoBatch` may hold that for `batchMaxDelayMs`, or for half of its timeout.
  */
-export type WaitLimit = 'timeout' | 'mostOfTimeout' | 'stall' | 'shutdown'
+export type WaitLimit = 'timeout' | 'mostOfTimeout' | 'stall' | 'shutdown' | 'none'
 
 type WaitError = (sender: Sender, topic: string, place: Destination, timeoutMs: number) => RocketMQError
 
-/** The limits are for a single send, for one of a stream or list, and for a one-way send. */
+/** The limits are for a single send, for a bulk send (of a stream or `sendBatch()`), and for a one-way send. */
 type Row = readonly [single: WaitLimit, bulk: WaitLimit, oneway: WaitLimit, error: WaitError]
 
 const noRoom: WaitError = ({ backPressure }, _topic, _place, ms) =>
@@ -44,11 +49,11 @@ const behindKey: WaitError = (_sender, topic, { brokerName }, ms) => turnError(t
 /** The waits, in the order in which a send meets them. */
 const WAITS = {
   /**
-   * The producer's back-pressure. With `onBackPressure: 'fail'` the send fails at once. So does one that is tied to a
-   * failed master, once half of a limit is used (`Sender.crowdsOutOthers`).
+   * The producer's back-pressure. With `onBackPressure: 'fail'` the send fails at once. So does one that only
+   * a failed master could take, once half of a limit is used (`Sender.crowdsOutOthers`).
    */
-  room: ['timeout', 'stall', 'timeout', noRoom],
-  /** Whether its topic has priorities, if it or an earlier send has one. */
+  room: ['timeout', 'none', 'timeout', noRoom],
+  /** Whether its topic has priorities, if it or an earlier send has a priority. */
   type: ['timeout', 'timeout', 'timeout', noType],
   /** The route of its topic. */
   route: ['timeout', 'stall', 'timeout', unsent],
@@ -58,16 +63,16 @@ const WAITS = {
   compression: ['timeout', 'stall', 'shutdown', unsent],
   /** What its broker can do, if the send depends on that. */
   features: ['timeout', 'stall', 'shutdown', unsent],
-  /** Whether its topic stores a list as one message, on a broker that needs another header for that. */
+  /** Whether its topic has queues of type BatchCQ, which decides a list's header on Apache's broker up to 5.3.3. */
   queueType: ['timeout', 'stall', 'shutdown', unsent],
   /** The pause that a quota has asked for. A one-way send has none, because the broker slows it by not reading it. */
-  quota: ['mostOfTimeout', 'stall', 'shutdown', unsent],
+  quota: ['mostOfTimeout', 'stall', 'none', unsent],
   /** The first response of a broker that may take lists, for at most 250 ms. A one-way send does not wait for it. */
-  firstResponse: ['mostOfTimeout', 'stall', 'shutdown', unsent],
+  firstResponse: ['mostOfTimeout', 'stall', 'none', unsent],
   /** For a bulk send after a quota's refusal: its share of the few that may be in flight. */
-  allowance: ['mostOfTimeout', 'stall', 'shutdown', unsent],
+  allowance: ['none', 'stall', 'none', unsent],
   /**
-   * Room in its connection's window, for a single send only after the broker was busy. The other kinds leave anyway
+   * Room in its connection's window, for a single send only after the broker was busy. Any send leaves anyway
    * once the window has not moved for a timeout.
    */
   window: ['mostOfTimeout', 'stall', 'shutdown', unsent],
