@@ -1,8 +1,9 @@
-//! The part of a file that is being appended to. Its disk space is reserved, and for small appends it is zero-filled in
-//! advance, so that they can go through a mapping instead of a system call each.
+//! The part of a file that is being appended to. For small appends, another thread reserves its disk space and fills
+//! it with zeros in advance, so that they can go through a mapping instead of a system call each.
 //!
 //! Space that nobody has prepared is written with a system call. For large appends that takes half the CPU time of
-//! zeros, mapping and copy together.
+//! zeros, mapping and copy together. The writer never reserves space itself, because it may be an event loop, and a
+//! reservation can wait for a busy disk for a quarter of a second.
 //!
 //! Writing zeros is the cheapest way to populate the pages: the kernel handles them in large pieces, whereas faults on
 //! a mapping read, clear and reserve page by page.
@@ -15,15 +16,15 @@
 //! tables of all cores. If every write is synced, no mapping is used and the zeros are synced in advance. Otherwise the
 //! first sync of reserved but unwritten space would also have to commit the file system's journal.
 //!
-//! On a full disk, writing to a mapped page with no disk space behind it kills the process. The writer therefore stays
-//! within reserved space, and a full disk surfaces as a reservation error. (`FaultFs` panics on a mapped write to
-//! unreserved space.)
+//! On a full disk, writing to a mapped page with no disk space behind it kills the process. The writer therefore uses
+//! the mapping only within prepared space, and a full disk surfaces as the error of a system call. (`FaultFs` panics
+//! on a mapped write to unreserved space.)
 
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rocketmq_env::{File, WriteMap, is_out_of_space};
+use rocketmq_env::{File, WriteMap};
 
 /// Size of the first reservation. Each later one doubles the total, so that a slowly growing log takes little space.
 const FIRST_BYTES: u64 = 128 * 1024;
@@ -91,9 +92,11 @@ enum Space {
 #[derive(Debug, Clone, Copy, Default)]
 struct Frontier {
     start: u64,
-    /// `start..ready_to` is reserved. It is zero-filled, with its pages in place, or the writer has claimed it.
+    /// The writer has claimed space up to here, which it writes with system calls. It need not be reserved.
+    claimed_to: u64,
+    /// `claimed_to..ready_to` is reserved and zero-filled, with its pages in place.
     ready_to: u64,
-    /// Space up to here is reserved, but may not be zero-filled or paged in.
+    /// The space from `ready_to` up to here is reserved, but may not be zero-filled or paged in.
     reserved_to: u64,
 }
 
@@ -158,7 +161,7 @@ impl OpenWindow {
         if self.remaining_at(from) == 0 {
             *self = Self::None;
             // Waits if another thread is writing zeros ahead.
-            *self = windows.lock().window_at(target, (from, to))?;
+            *self = windows.lock().window_at(target, (from, to));
         }
         let wanted = usize::try_from(to - from).map_err(io::Error::other)?;
         // A range that extends past the file does not fit into any window.
@@ -204,7 +207,7 @@ impl Windows {
     /// by as much as has been written, or `at_least`, within limits. A writer that catches up makes system calls.
     pub(crate) fn prepare_next(&self, target: Target<'_>, written_to: u64, at_least: u64) -> io::Result<Prepared> {
         self.release_behind(written_to);
-        // Held to the end: the writer must not get ahead of the zeros, which would overwrite its data.
+        // Held while zeros are written: the writer must not get ahead of them, or they would overwrite its data.
         let mut shared = self.lock();
         let Space::Reserved(frontier) = shared.space else { return Ok(Prepared::Nothing) };
         if frontier.ready_to >= target.file_bytes {
@@ -215,28 +218,39 @@ impl Windows {
         if frontier.ready_to >= written_to + ahead {
             return Ok(Prepared::Nothing);
         }
-        let advanced = shared.prepare(target, frontier)?;
-        Ok(if advanced { Prepared::Zeros } else { Prepared::Nothing })
+        if frontier.ready_to < frontier.reserved_to {
+            shared.prepare(target, frontier)?;
+            return Ok(Prepared::Zeros);
+        }
+        let len = (frontier.ready_to - frontier.start).clamp(FIRST_BYTES, RESERVED_BYTES);
+        self.reserve(shared, target.file, (frontier.ready_to + len).min(target.file_bytes))?;
+        // The writer may have moved meanwhile.
+        self.prepare_next(target, written_to, at_least)
     }
 
-    /// Reserves the whole file without blocking writes to the space already reserved.
+    /// Reserves the whole file.
     pub(crate) fn reserve_all(&self, target: Target<'_>) -> io::Result<()> {
-        let (from, resets) = {
-            let shared = self.lock();
-            let Space::Reserved(frontier) = shared.space else { return Ok(()) };
-            (frontier.reserved_to, shared.resets)
-        };
-        let to = target.file_bytes;
-        // If reservation is unsupported, the writer detects that itself.
-        if from >= to || !target.file.allocate(from, to - from)? {
+        self.reserve(self.lock(), target.file, target.file_bytes)
+    }
+
+    /// Reserves the space ahead of the writer up to `to`. The lock is released meanwhile, so that the writer goes on.
+    fn reserve(&self, shared: MutexGuard<'_, Shared>, file: &dyn File, to: u64) -> io::Result<()> {
+        let (Space::Reserved(frontier), resets) = (&shared.space, shared.resets) else { return Ok(()) };
+        // The mapping takes whole pages, and so also the one in which the writer is.
+        let from = frontier.reserved_to.max(frontier.ready_to - frontier.ready_to % WriteMap::ALIGNMENT);
+        drop(shared);
+        if from >= to {
             return Ok(());
         }
+        let is_supported = file.allocate(from, to - from)?;
         let mut shared = self.lock();
-        let is_unchanged = shared.resets == resets;
-        if let Space::Reserved(frontier) = &mut shared.space
-            && is_unchanged
-        {
-            frontier.reserved_to = to;
+        // A reset may have punched a hole into the new reservation.
+        if shared.resets != resets {
+            return Ok(());
+        }
+        match &mut shared.space {
+            Space::Reserved(frontier) if is_supported => frontier.reserved_to = frontier.reserved_to.max(to),
+            space => *space = Space::Unsupported,
         }
         Ok(())
     }
@@ -275,42 +289,38 @@ impl Shared {
     }
 
     /// The window for a write to this range, or for its first part.
-    fn window_at(&mut self, target: Target<'_>, (from, to): (u64, u64)) -> io::Result<OpenWindow> {
+    fn window_at(&mut self, target: Target<'_>, (from, to): (u64, u64)) -> OpenWindow {
         let frontier = match self.space {
-            Space::Unsupported => return Ok(OpenWindow::Unsupported),
+            Space::Unsupported => return OpenWindow::Unsupported,
             Space::Reserved(frontier) if (frontier.start..=frontier.ready_to).contains(&from) => frontier,
             Space::Reserved(_) | Space::Unknown => {
+                self.resets += 1;
                 let start = from - from % WriteMap::ALIGNMENT;
-                Frontier { start, ready_to: start, reserved_to: start }
+                Frontier { start, claimed_to: start, ready_to: start, reserved_to: start }
             }
         };
         if from >= frontier.ready_to {
             return self.claim(target, frontier, (from, to));
         }
+        // An append that has failed is repeated in the space that it has claimed.
+        if from < frontier.claimed_to {
+            return OpenWindow::Some(Window { range: from..frontier.claimed_to, map: None });
+        }
         let map = if let Mapping::Mapped(map) = &self.map { Some(Arc::clone(map)) } else { None };
-        Ok(OpenWindow::Some(Window { range: from..frontier.ready_to, map }))
+        OpenWindow::Some(Window { range: from..frontier.ready_to, map })
     }
 
     /// Moves `frontier` past a write to space that is not prepared, so that no zeros are written over it.
-    fn claim(&mut self, target: Target<'_>, frontier: Frontier, (from, to): (u64, u64)) -> io::Result<OpenWindow> {
-        let Some(frontier) = frontier.reserved(target.file, target.file_bytes, to)? else {
-            self.space = Space::Unsupported;
-            return Ok(OpenWindow::Unsupported);
-        };
+    fn claim(&mut self, target: Target<'_>, frontier: Frontier, (from, to): (u64, u64)) -> OpenWindow {
         // A writer with a mapping takes no more than it needs, because the next write may find its space prepared.
-        let wanted = if target.mapped { to } else { frontier.ready_to.saturating_add(UNMAPPED_AHEAD_BYTES) };
-        let ready_to = wanted.min(frontier.reserved_to);
-        self.space = Space::Reserved(Frontier { ready_to, ..frontier });
-        Ok(OpenWindow::Some(Window { range: from..ready_to, map: None }))
+        let spare_to = if target.mapped { to } else { frontier.reserved_to.min(from + UNMAPPED_AHEAD_BYTES) };
+        let claimed_to = to.max(spare_to);
+        self.space = Space::Reserved(Frontier { claimed_to, ready_to: claimed_to, ..frontier });
+        OpenWindow::Some(Window { range: from..claimed_to, map: None })
     }
 
-    /// Prepares one more step past `frontier`. Returns false if space cannot be reserved.
-    fn prepare(&mut self, target: Target<'_>, frontier: Frontier) -> io::Result<bool> {
-        let Target { file, file_bytes, mapped } = target;
-        let Some(mut frontier) = frontier.reserved(file, file_bytes, frontier.ready_to)? else {
-            self.space = Space::Unsupported;
-            return Ok(false);
-        };
+    /// Prepares one more step of the reserved space past `frontier`.
+    fn prepare(&mut self, Target { file, mapped, .. }: Target<'_>, mut frontier: Frontier) -> io::Result<()> {
         // Syncs that come in between would each write some of the zeros and commit the journal for that.
         let step = if mapped { ZEROS_BYTES } else { UNMAPPED_AHEAD_BYTES };
         // The kernel takes aligned steps in larger pieces.
@@ -322,7 +332,7 @@ impl Shared {
         // Only after everything succeeded: the next caller writes zeros from `ready_to` on.
         frontier.ready_to = end;
         self.space = Space::Reserved(frontier);
-        Ok(true)
+        Ok(())
     }
 
     fn bring_in(&mut self, file: &dyn File, range: Range<u64>) -> io::Result<()> {
@@ -337,28 +347,6 @@ impl Shared {
             self.map = Mapping::Unsupported;
         }
         Ok(())
-    }
-}
-
-impl Frontier {
-    /// Reserves more space if all reserved space is prepared, for a write that ends at `to`; `None` if space cannot be
-    /// reserved.
-    fn reserved(self, file: &dyn File, file_bytes: u64, to: u64) -> io::Result<Option<Self>> {
-        if self.ready_to < self.reserved_to {
-            return Ok(Some(self));
-        }
-        let from = self.ready_to;
-        let len = (from - self.start).clamp(FIRST_BYTES, RESERVED_BYTES);
-        let mut end = (from + len).max(to).min(file_bytes);
-        let reserved = match file.allocate(from, end - from) {
-            // Space for this write may be left.
-            Err(error) if is_out_of_space(&error) && to > from => {
-                end = to.min(file_bytes);
-                file.allocate(from, end - from)?
-            }
-            other => other?,
-        };
-        Ok(reserved.then_some(Self { reserved_to: end, ..self }))
     }
 }
 
@@ -379,12 +367,15 @@ mod tests {
     struct Memory {
         bytes: Mutex<Vec<u8>>,
         zeroing: AtomicBool,
+        reserving: AtomicBool,
+        /// A reservation waits for this lock.
+        disk: Mutex<()>,
     }
 
     impl Memory {
         fn new() -> Self {
             let bytes = Mutex::new(vec![9; FILE_BYTES as usize]);
-            Self { bytes, zeroing: AtomicBool::new(false) }
+            Self { bytes, zeroing: AtomicBool::new(false), reserving: AtomicBool::new(false), disk: Mutex::new(()) }
         }
     }
 
@@ -423,6 +414,8 @@ mod tests {
         }
 
         fn allocate(&self, _: u64, _: u64) -> io::Result<bool> {
+            self.reserving.store(true, Ordering::Release);
+            drop(self.disk.lock());
             Ok(true)
         }
     }
@@ -466,13 +459,10 @@ mod tests {
             let mut file = Written::new(Windows::default(), mapped);
             assert_eq!(file.prepare(0, FILE_BYTES), Prepared::Nothing);
             let written = WriteMap::ALIGNMENT + 1_024..WriteMap::ALIGNMENT + 2_048;
-            let reserved_to = WriteMap::ALIGNMENT + FIRST_BYTES;
             file.write(written.start, 1_024);
             while file.prepare(written.end, 2 * FIRST_BYTES) == Prepared::Zeros {}
             assert!(file.is(9, 0..written.start) && file.is(7, written.clone()), "mapped {mapped}");
-            // A writer without a mapping has claimed all that was reserved.
-            assert!(file.is(if mapped { 0 } else { 9 }, written.end..reserved_to), "mapped {mapped}");
-            assert!(file.is(0, reserved_to..reserved_to + FIRST_BYTES), "mapped {mapped}");
+            assert!(file.is(0, written.end..written.end + 2 * FIRST_BYTES), "mapped {mapped}");
         }
     }
 
@@ -517,6 +507,23 @@ mod tests {
     }
 
     #[test]
+    fn a_writer_goes_on_while_space_is_being_reserved() {
+        let Written { file, windows, mut window, .. } = Written::new(Windows::untouched(), true);
+        let target = Target { file: &file, file_bytes: FILE_BYTES, mapped: true };
+        thread::scope(|scope| {
+            let _busy = file.disk.lock();
+            scope.spawn(|| windows.prepare_next(target, 0, 0).unwrap());
+            while !file.reserving.load(Ordering::Acquire) {
+                thread::yield_now();
+            }
+            assert!(windows.shared.try_lock().is_ok(), "the writer would wait");
+            // SAFETY: nobody reads the file, and one thread at a time writes to a range.
+            unsafe { window.write(&windows, target, &[7; 1_024], 0) }.unwrap();
+        });
+        assert_eq!(file.bytes.lock()[1_023..1_025], [7, 0]);
+    }
+
+    #[test]
     fn a_write_into_the_space_that_is_being_prepared_comes_after_its_zeros() {
         let mut file = Written::new(Windows::untouched(), false);
         file.write(0, 1_024);
@@ -529,9 +536,9 @@ mod tests {
                 thread::yield_now();
             }
             // SAFETY: nobody reads the file, and one thread at a time writes to a range.
-            unsafe { window.write(windows, target, &[7; 1_024], FIRST_BYTES) }.unwrap();
+            unsafe { window.write(windows, target, &[7; 1_024], 1_024) }.unwrap();
         });
-        assert!(file.is(7, 0..1_024) && file.is(7, FIRST_BYTES..FIRST_BYTES + 1_024));
-        assert!(file.is(0, FIRST_BYTES + 1_024..2 * FIRST_BYTES), "no zeros ahead");
+        assert!(file.is(7, 0..2_048));
+        assert!(file.is(0, 2_048..FIRST_BYTES), "no zeros ahead");
     }
 }

@@ -13,11 +13,11 @@ use crate::{LogError, LogReader, Segments, SpaceAhead};
 pub enum Space {
     /// No preparation, for a log that grows slowly.
     AsWritten,
-    /// Space is reserved if the file system supports it, and [`SpaceAhead`] zero-fills and syncs it, which makes later
+    /// [`SpaceAhead`] reserves space if the file system supports that, and zero-fills and syncs it, which makes later
     /// syncs cheaper. For a log that is synced after each write.
     Reserved,
-    /// Space is reserved, and what [`SpaceAhead`] has prepared is written through a mapping, without a system call per
-    /// append. Small appends are cheaper and syncs more expensive.
+    /// What [`SpaceAhead`] has reserved and prepared is written through a mapping, without a system call per append.
+    /// Small appends are cheaper and syncs more expensive.
     Mapped,
 }
 

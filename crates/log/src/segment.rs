@@ -110,8 +110,8 @@ impl Segment {
         self.file.write_again(offset, len).map_err(io_failed("write", &self.path, offset))
     }
 
-    /// Writes at `offset` of this file of `segment_bytes`, as its only writer, using `window`: into reserved space, and
-    /// through a mapping if `mapped`.
+    /// Writes at `offset` of this file of `segment_bytes`, as its only writer, using `window`. If `mapped`, prepared
+    /// space is written through a mapping.
     ///
     /// # Safety
     /// These bytes must not be read or written concurrently.

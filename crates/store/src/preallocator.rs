@@ -48,7 +48,7 @@ impl Preallocator {
         let space = Worker::start("rocketmq-space", Parker::new(clock), Duration::MAX, {
             let log = log.clone();
             move |is_last| {
-                // On failure the append retries and reports the error to its caller.
+                // After a failure the append makes a system call, and reports the error if that fails too.
                 if is_last || !log.prepare().is_ok_and(|more| more) {
                     return Duration::MAX;
                 }

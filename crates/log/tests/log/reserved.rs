@@ -197,10 +197,37 @@ fn the_file_made_ahead_is_reserved_as_a_whole_when_a_quarter_is_written_and_the_
         let reserved = fs.calls_of(Operation::Allocate) - before;
         assert_eq!(reserved, u64::from(is_reserved), "{free_files} files, {written} bytes");
         append(&mut log, &vec![1; (SEGMENT_BYTES - written) as usize]);
-        let before = fs.calls_of(Operation::Allocate);
-        append(&mut log, &vec![2; SEGMENT_BYTES as usize]);
-        assert_eq!(fs.calls_of(Operation::Allocate) == before, is_reserved, "{free_files} files, {written} bytes");
+        fs.set_free_bytes(Some(0));
+        let has_room = log.append(&vec![2; SEGMENT_BYTES as usize]).is_ok();
+        assert_eq!(has_room, is_reserved, "{free_files} files, {written} bytes");
     }
+}
+
+#[test]
+fn the_appender_reserves_no_space_itself() {
+    for space in SPACES {
+        let fs = FaultFs::new();
+        let mut log = open_on(fs.process(), Path::new("/log"), space);
+        while append(&mut log, &[1; 50_000]) < 2 * SEGMENT_BYTES {}
+        assert_eq!(fs.calls_of(Operation::Allocate), 0, "{space:?}");
+    }
+}
+
+#[test]
+fn an_append_that_a_full_disk_has_refused_is_not_repeated_through_the_mapping() {
+    let fs = FaultFs::new();
+    let mut log = open_on(fs.process(), Path::new("/log"), Space::Mapped);
+    let start = append(&mut log, &pattern(0, 1_024));
+    while log.space_ahead().prepare().unwrap() {}
+    fs.set_free_bytes(Some(0));
+    // It begins in prepared space, and ends in space that is not reserved.
+    let bytes = pattern(start, SEGMENT_BYTES as usize / 2);
+    for _ in 0..2 {
+        assert!(log.append(&bytes).is_err_and(|error| error.is_storage_full()));
+    }
+    fs.set_free_bytes(None);
+    let end = append(&mut log, &bytes);
+    assert!(read_all(&log) == pattern(0, end as usize));
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn run(plan: Plan) -> bool {
     if operation == Operation::ZeroRange {
         // Only what a failed put leaves is zeroed. The first has nobody ahead of it who would meet the failure instead.
         let path_contains = "commitlog".to_owned();
-        fs.inject(Fault { operation: Operation::Allocate, path_contains, after: 0, times: 1, os_error: EIO });
+        fs.inject(Fault { operation: Operation::Write, path_contains, after: 0, times: 1, os_error: EIO });
     }
     let mut how = End::Kill;
     for round in 0..2 {

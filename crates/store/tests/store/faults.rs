@@ -162,36 +162,24 @@ fn what_was_put_survives_the_process_without_a_flush() {
 }
 
 #[test]
-fn a_failed_reservation_stores_nothing_of_its_batch_and_the_next_put_succeeds() {
+fn a_failed_reservation_fails_no_put() {
     for flush_disk_type in FLUSHES {
-        for nth in 0..2 {
-            let fs = FaultFs::new();
-            let config = StoreConfig { flush_disk_type, ..small("/store") };
-            let store = open_with(config, &fs, &Arc::new(VirtualClock::new(START_MS))).unwrap();
-            // The first file, and one that is reached in the middle of a batch.
-            fail(&fs, Operation::Allocate, "commitlog", nth, 1);
-            let mut expected = Vec::new();
-            for number in 0..8_u8 {
-                let mut batch = PutBatch::new();
-                for _ in 0..3 {
-                    push(&mut batch, &store, "Topic", 0, &[number; 400], "");
-                }
-                match store.put(&mut batch) {
-                    Ok(_) => expected.extend(std::iter::repeat_n(vec![number; 400], 3)),
-                    Err(error) => {
-                        // That is a part of the write.
-                        assert!(matches!(error, StoreError::Log(LogError::Io { op: "write", .. })), "{error:?}");
-                    }
-                }
-            }
-            // The thread that works ahead may have met it: then nobody noticed.
-            assert!(!fs.has_failures_left() && expected.len() >= 21, "{flush_disk_type:?} {nth}: {}", expected.len());
-            assert!(nth > 0 || expected.len() == 21, "the first put has nobody ahead of it");
-            assert_eq!(read_all(&store, "Topic", 0), expected);
-            fs.kill_process();
-            drop(store);
-            assert_eq!(read_all(&store_on(&fs), "Topic", 0), expected, "{flush_disk_type:?} {nth}");
-        }
+        let fs = FaultFs::new();
+        let config = StoreConfig { flush_disk_type, ..small("/store") };
+        let store = open_with(config, &fs, &Arc::new(VirtualClock::new(START_MS))).unwrap();
+        fail(&fs, Operation::Allocate, "commitlog", 0, 1);
+        let mut expected = Vec::new();
+        until("the thread that prepares space has met the failure", || {
+            expected.push(vec![expected.len() as u8; 400]);
+            put(&store, "Topic", 0, expected.last().unwrap()).unwrap();
+            !fs.has_failures_left()
+        });
+        put(&store, "Topic", 0, b"after").unwrap();
+        expected.push(b"after".to_vec());
+        assert_eq!(read_all(&store, "Topic", 0), expected);
+        fs.kill_process();
+        drop(store);
+        assert_eq!(read_all(&store_on(&fs), "Topic", 0), expected, "{flush_disk_type:?}");
     }
 }
 
@@ -264,9 +252,8 @@ fn a_disk_without_space_for_a_whole_window_takes_messages_until_it_is_full_and_g
             ..small("/store")
         };
         let store = open_with(config.clone(), &fs, &clock).unwrap();
-        // Its space is the first window.
         put(&store, "Topic", 0, &[1; 60_000]).unwrap();
-        fs.set_free_bytes(Some(100_000));
+        fs.set_free_bytes(Some(130_000));
         let mut expected = vec![vec![1; 60_000]];
         let mut refused = 0;
         for number in 0..40_u8 {
