@@ -1,7 +1,7 @@
 //! The properties by which the broker recognizes a message that it has stored already. The indexes are derived from these alone.
 
 use rocketmq_codec::message::properties::{self, PROPERTY_SEPARATOR, name};
-use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, RecordParts};
+use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, MessageRecord, RecordParts, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use twox_hash::XxHash3_64 as Hash;
 
@@ -189,6 +189,15 @@ pub(crate) fn mark_committed(text: &mut String, has_retry: bool, now_ms: i64) ->
 /// The key that all attempts of one send of our client share.
 pub(super) fn send_key(born_timestamp: i64, unique: &[u8]) -> u64 {
     Hash::oneshot_with_seed(born_timestamp.cast_unsigned(), unique)
+}
+
+/// Whether a record may add anything to the index.
+pub(crate) fn may_be_indexed(record: &MessageRecord<'_>) -> bool {
+    // A search for the names takes less time than parsing the properties.
+    let may_have_mark = record.properties.contains(name::DEDUPLICATION) || record.properties.contains(name::RETRIED);
+    // A filler has this type, and a repair may replace it with any record.
+    let may_be_filler = sys_flag::transaction_type(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK;
+    may_have_mark || may_be_filler || record.topic == names::RELEASE_TOPIC
 }
 
 /// A record as deduplication sees it.

@@ -9,6 +9,7 @@ mod recent;
 pub(crate) mod release;
 mod search;
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,7 +18,7 @@ use std::time::Duration;
 use marks::{LATE_ORIGINAL_MS, Marked};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use recent::Recent;
-use rocketmq_codec::message::{MessageRecord, RecordParts, properties};
+use rocketmq_codec::message::{MessageRecord, RecordParts, decode_record, properties};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{MessageStore, PutBatch, StoreError};
@@ -63,6 +64,8 @@ pub(crate) struct Deduplication {
     /// Its horizon is the time in seconds.
     index: Mutex<Index>,
     recent: Mutex<Recent>,
+    /// The latest part of the log that was copied from a master and has nothing for the index, which need not read it.
+    unmarked: Mutex<Range<i64>>,
     /// Read-locked while a send is stored unchecked, so that a retry can wait for those in flight.
     unchecked: RwLock<()>,
     /// Until this time any send may be the late original of a stored retry.
@@ -94,6 +97,7 @@ impl Deduplication {
             files,
             index,
             recent,
+            unmarked: Mutex::default(),
             unchecked,
             expects_originals_until_ms,
             is_writer,
@@ -129,7 +133,16 @@ impl Deduplication {
         }
     }
 
+    /// Notes that a slave has appended this part of the log, and that none of its records [may be
+    /// indexed](marks::may_be_indexed).
+    pub(crate) fn copied_unmarked(&self, copied: Range<i64>) {
+        let mut unmarked = self.unmarked.lock();
+        let start = if unmarked.end == copied.start { unmarked.start } else { copied.start };
+        *unmarked = start..copied.end;
+    }
+
     fn follow(&self, index: &mut Index) -> Result<bool, StoreError> {
+        index.skip(self.unmarked.lock().clone());
         let is_done = index.follow(&self.store, (STEP_BYTES, self.is_writer.load(Ordering::Relaxed)), add);
         self.publish(index);
         is_done
@@ -330,6 +343,7 @@ impl Follower for Deduplication {
 
     fn rewind(&self, end: i64) -> Attempt {
         self.recent.lock().log_truncated(end);
+        *self.unmarked.lock() = 0..0;
         Ok(self.files.lock().rewind(&self.index, end)?)
     }
 
@@ -371,6 +385,11 @@ fn add(index: &mut Index, record: &RecordParts<'_>) {
 }
 
 fn add_keys(index: &mut Index, keys: &RecordKeys, record: &RecordParts<'_>) {
+    debug_assert!(
+        keys.stamp.is_none() && keys.retried_ms.is_none() && release::entries(record).next().is_none()
+            || decode_record(record.record, false).is_ok_and(|(record, _)| marks::may_be_indexed(&record)),
+        "a slave skips no record that the index needs"
+    );
     index.facts.retry_ms = index.facts.retry_ms.max(keys.retried_ms.unwrap_or_default());
     index.facts.window_end_ms = index.facts.window_end_ms.max(keys.window_end_ms.unwrap_or_default());
     entries_of(keys, record).for_each(|entry| index.insert(entry, seconds(record.store_timestamp())));

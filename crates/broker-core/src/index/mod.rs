@@ -11,6 +11,7 @@ mod restoration;
 mod run;
 mod table;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 pub(crate) use files::Files;
@@ -71,6 +72,13 @@ impl<T> Index<T> {
     /// From now on the owner inserts the entries of the records that it appends.
     pub(crate) fn stop_following(&mut self) {
         self.followed = None;
+    }
+
+    /// Passes a part of the log that has no entries, if the next records are in it.
+    pub(crate) fn skip(&mut self, part: Range<i64>) {
+        if self.followed.is_some_and(|followed| part.contains(&followed)) {
+            self.followed = Some(part.end);
+        }
     }
 
     /// Indexes the next records, and returns whether none are left. `is_writer` says that all further ones are inserted as

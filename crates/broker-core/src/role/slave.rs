@@ -15,6 +15,7 @@ pub use super::replay::Named;
 use super::snapshot::Tables;
 use super::{Runtime, expiry, replay};
 use crate::context::Core;
+use crate::deduplication::marks::may_be_indexed;
 use crate::message::destination::destination;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
@@ -34,7 +35,9 @@ impl Runtime {
     pub fn append_copy(&self, position: i64, bytes: &[u8], copied: &mut Copied) -> Result<usize, StoreError> {
         debug_assert!(!self.core.writer.replicas.is_leading(), "a master copies no records from another log");
         let (mut known, may_use_reserve) = ((String::new(), 0), self.may_use_reserve());
+        let mut has_marks = false;
         let each = |record: &MessageRecord<'_>| {
+            has_marks = has_marks || may_be_indexed(record);
             if record.topic == names::CHANGE_TOPIC {
                 copied.has_changes = true;
                 return true;
@@ -56,7 +59,12 @@ impl Runtime {
             may_use_reserve
         };
         let appended = self.core.store.append_copy(position, bytes, each);
-        appended.inspect_err(|error| self.core.writer.replicas.fitness.write_failed(error, bytes.len()))
+        let appended =
+            appended.inspect_err(|error| self.core.writer.replicas.fitness.write_failed(error, bytes.len()))?;
+        if !has_marks && appended > 0 {
+            self.core.writer.deduplication.copied_unmarked(position..position + appended as i64);
+        }
+        Ok(appended)
     }
 
     /// A slave that stopped at its limit would leave the in-sync set, and then not even a deletion could be confirmed. So it uses half

@@ -9,6 +9,10 @@ use tokio::net::TcpStream;
 use super::client::TlsClient;
 use super::explain::{explain, explain_to_server};
 
+/// Bytes that are encrypted at a time: four full records. rustls allocates each record, and the memory of so few is
+/// reused while it is still in the CPU's cache.
+const STEP_BYTES: usize = 64 * 1024;
+
 /// A client's session after its handshake, or a server's, whose handshake advances with [`TlsSession::decrypt`].
 #[derive(Debug)]
 pub(crate) struct TlsSession {
@@ -92,13 +96,21 @@ impl TlsSession {
     }
 
     /// The same for bytes that lie in two places. They share their records.
-    pub(crate) fn encrypt_parts(&mut self, parts: [&[u8]; 2], out: &mut Vec<u8>) -> io::Result<()> {
-        let taken = self.connection.writer().write_vectored(&parts.map(io::IoSlice::new))?;
-        // The session has no limit on its buffer, so it takes everything.
-        if taken < parts[0].len() + parts[1].len() {
-            return Err(io::ErrorKind::WriteZero.into());
+    pub(crate) fn encrypt_parts(&mut self, [mut first, mut second]: [&[u8]; 2], out: &mut Vec<u8>) -> io::Result<()> {
+        loop {
+            let of_first = first.len().min(STEP_BYTES);
+            let of_second = second.len().min(STEP_BYTES - of_first);
+            let step = [&first[..of_first], &second[..of_second]].map(io::IoSlice::new);
+            // The session has no limit on its buffer, so it takes everything.
+            if self.connection.writer().write_vectored(&step)? < of_first + of_second {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            self.take_output(out)?;
+            (first, second) = (&first[of_first..], &second[of_second..]);
+            if first.is_empty() && second.is_empty() {
+                return Ok(());
+            }
         }
-        self.take_output(out)
     }
 
     /// Appends to `out` all that is to be sent.

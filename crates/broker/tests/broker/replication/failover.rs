@@ -116,6 +116,27 @@ fn deliveries_that_were_truncated_are_made_again() {
 }
 
 #[test]
+fn a_slave_knows_an_id_that_has_taken_the_place_of_truncated_messages_without_one() {
+    let (controller, a, b) = pair("");
+    assert_eq!(a.send("shared"), SUCCESS);
+    let shorter = Arc::new(a.fs.fork());
+    shorter.kill_process();
+    assert_eq!(a.send(&"lost".repeat(1_000)), SUCCESS);
+    // The slave gets the message with the id as the first after its truncation.
+    controller.0.lock().cut_off.insert(2);
+    a.stop();
+    controller.0.lock().elect(1);
+    let a = controller.start(1, shorter, "");
+    let send = |replica: &Replica, body: &[u8]| replica.peer().send("T", 0, body, "__DEDUPLICATION_ID\u{1}id").code;
+    until("the master has the id", || send(&a, b"first") == SUCCESS);
+    controller.0.lock().cut_off.clear();
+    controller.until_in_sync(&[1, 2]);
+    controller.elect(2, &b);
+    assert_eq!([send(&b, b"again"), b.send("last")], [SUCCESS; 2]);
+    b.until_has(&["shared", "first", "last"]);
+}
+
+#[test]
 fn a_history_that_parts_within_one_epoch_is_found_by_its_records() {
     let (controller, a, b) = pair("");
     assert_eq!(a.send("shared"), SUCCESS);
