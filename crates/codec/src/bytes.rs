@@ -3,9 +3,15 @@
 use std::borrow::Cow;
 use std::str;
 
-/// Bytes as text; what is not UTF-8 becomes U+FFFD, as Java's `new String(bytes, UTF_8)` does it. Checks whole words first,
-/// which `String::from_utf8_lossy` does not.
+/// Bytes as text; what is not UTF-8 becomes U+FFFD, as Java's `new String(bytes, UTF_8)` does it.
+#[inline]
 pub(crate) fn text(bytes: &[u8]) -> Cow<'_, str> {
+    // Nearly all text is ASCII, which takes a fraction of the time to check.
+    if bytes.is_ascii() {
+        // SAFETY: ASCII is UTF-8.
+        return Cow::Borrowed(unsafe { str::from_utf8_unchecked(bytes) });
+    }
+    // It checks whole words, which `String::from_utf8_lossy` does not.
     str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
@@ -16,14 +22,17 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
+    #[inline]
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
 
+    #[inline]
     pub(crate) fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
         let (head, tail) = self.rest.split_at_checked(len)?;
         self.rest = tail;
@@ -36,18 +45,22 @@ impl<'a> Reader<'a> {
         Some(*head)
     }
 
+    #[inline]
     pub(crate) fn u8(&mut self) -> Option<u8> {
         self.array::<1>().map(|[byte]| byte)
     }
 
+    #[inline]
     pub(crate) fn i16(&mut self) -> Option<i16> {
         self.array().map(i16::from_be_bytes)
     }
 
+    #[inline]
     pub(crate) fn i32(&mut self) -> Option<i32> {
         self.array().map(i32::from_be_bytes)
     }
 
+    #[inline]
     pub(crate) fn i64(&mut self) -> Option<i64> {
         self.array().map(i64::from_be_bytes)
     }
@@ -66,40 +79,56 @@ impl<'a> Reader<'a> {
 }
 
 /// The `i32` at `at`, if it is there.
+#[inline]
 pub fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
     bytes.get(at..)?.first_chunk().copied().map(i32::from_be_bytes)
 }
 
 /// The `i64` at `at`, if it is there.
+#[inline]
 pub fn i64_at(bytes: &[u8], at: usize) -> Option<i64> {
     bytes.get(at..)?.first_chunk().copied().map(i64::from_be_bytes)
 }
 
 /// Overwrites the bytes from `at`; does nothing when they are not all there.
+#[inline]
 pub(crate) fn overwrite(bytes: &mut [u8], at: usize, value: &[u8]) {
     if let Some(target) = bytes.get_mut(at..).and_then(|tail| tail.get_mut(..value.len())) {
         target.copy_from_slice(value);
     }
 }
 
-/// Calls `at` with the position of each byte below 4, and with the end. Scans eight bytes at a time: the gaps are too
-/// short for a vectorised search to pay off.
+/// How many bytes [`low_bytes`] looks at.
+pub(crate) const BLOCK_BYTES: usize = 64;
+
+/// A bit for each byte below 4 in the block that begins at `start`. The end of `bytes` counts as such a byte.
 #[inline]
-pub(crate) fn each_low_byte(bytes: &[u8], mut at: impl FnMut(usize)) {
-    const ONES: u64 = 0x0101_0101_0101_0101;
-    const LOW_BITS: u64 = ONES * 0x7F;
-    let (words, tail) = bytes.as_chunks::<8>();
-    // The end looks like a zero byte.
-    let last_word = tail.iter().rev().fold(u64::MAX << 8, |word, byte| word << 8 | u64::from(*byte));
-    for index in 0..=words.len() {
-        let word = words.get(index).map_or(last_word, |word| u64::from_le_bytes(*word)) & (ONES * 0xFC);
-        // The top bit of each byte that is zero now, and of no other.
-        let mut found = !(((word & LOW_BITS) + LOW_BITS) | word | LOW_BITS);
-        while found != 0 {
-            at(index * 8 + found.trailing_zeros() as usize / 8);
-            found &= found - 1;
-        }
+pub(crate) fn low_bytes(bytes: &[u8], start: usize) -> u64 {
+    let rest = bytes.get(start..).unwrap_or_default();
+    if let Some(block) = rest.first_chunk() {
+        return low_bytes_of(block);
     }
+    let found = match bytes.last_chunk() {
+        // In two steps, because nothing may be left of it.
+        Some(last) => low_bytes_of(last) >> (BLOCK_BYTES - 1 - rest.len()) >> 1,
+        None => {
+            let mut padded = [u8::MAX; BLOCK_BYTES];
+            overwrite(&mut padded, 0, rest);
+            low_bytes_of(&padded)
+        }
+    };
+    found | 1 << rest.len()
+}
+
+/// It has no branch, and its comparisons are vectorized.
+#[inline]
+fn low_bytes_of(block: &[u8; BLOCK_BYTES]) -> u64 {
+    /// A multiplication by this gathers the lowest bits of eight bytes in the highest byte.
+    const GATHER: u64 = 0x0102_0408_1020_4080;
+    let mut flags = *block;
+    flags.iter_mut().for_each(|byte| *byte = u8::from(*byte < 4));
+    let (words, _) = flags.as_chunks::<8>();
+    words.iter().rev().fold(0, |found, word| found << 8 | u64::from_le_bytes(*word).wrapping_mul(GATHER) >> 56)
 }
 
 /// The position of the first of two byte values. Scans eight bytes at a time: the strings are too short for a

@@ -5,6 +5,7 @@ const CACHE_LINE_BYTES: usize = 64;
 
 /// Prefetches the cache line at this address, where supported. Any address is safe: nothing is read, and an unmapped
 /// one is ignored.
+#[inline]
 pub fn prefetch(address: *const u8) {
     #[cfg(target_arch = "x86_64")]
     {

@@ -147,11 +147,13 @@ impl PutBatch {
     }
 
     /// The record of message `index`.
+    #[inline]
     pub fn record(&self, index: usize) -> Option<RecordParts<'_>> {
         RecordParts::of(self.bytes.get(self.entries.get(index)?.record.clone())?).ok()
     }
 
     /// The offsets of message `index` after a successful put; `None` if there is no such message.
+    #[inline]
     pub fn outcome(&self, index: usize) -> Option<PutOutcome> {
         let Arrival { queue_offset, physical_offset, store_timestamp, .. } = self.entries.get(index)?.arrival;
         Some(PutOutcome { queue_offset, physical_offset, store_timestamp })
@@ -180,7 +182,7 @@ impl PutBatch {
     ) -> Result<usize, PutError> {
         check_len(message.body.len(), max_body)?;
         // Without an early end, so that it is vectorized.
-        if message.properties.bytes().fold(false, |has_zero, byte| has_zero | (byte == 0)) {
+        if message.properties.bytes().fold(u8::MAX, u8::min) == 0 {
             let at = message.properties.bytes().position(|byte| byte == 0).unwrap_or_default();
             return Err(PutError::ZeroInProperties { at });
         }
@@ -240,6 +242,7 @@ impl PutBatch {
 
 /// Rejects messages for queue types that this store does not write. Stored as plain messages, they would never reach
 /// those queues.
+#[inline]
 fn check_kind(message: &PutMessage<'_>, inner_num: Option<&str>, light_queues: Option<&str>) -> Result<(), PutError> {
     let topic = || message.queue.topic().to_string();
     if inner_num.is_some() || message.sys_flag & (sys_flag::INNER_BATCH | sys_flag::NEED_UNWRAP) != 0 {
@@ -251,6 +254,7 @@ fn check_kind(message: &PutMessage<'_>, inner_num: Option<&str>, light_queues: O
     }
 }
 
+#[inline]
 fn check_len(need: usize, have: usize) -> Result<(), PutError> {
     if need > have { Err(PutError::MessageSizeExceeded { need, have }) } else { Ok(()) }
 }

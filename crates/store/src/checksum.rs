@@ -34,6 +34,7 @@ impl Checksum {
     }
 
     /// The same, without a pass over the properties.
+    #[inline]
     pub(crate) fn with_tags_code(record: &RecordParts<'_>, tags_code: i64) -> Self {
         let unit = Unit { physical_offset: record.physical_offset(), size: record.record.len() as i32, tags_code };
         let (queue_id, offset) = (i32_at(record.record, QUEUE_ID_AT), i64_at(record.record, QUEUE_OFFSET_AT));
@@ -56,6 +57,7 @@ impl Checksum {
 }
 
 /// The 16 bits that cover all of a record but its body.
+#[inline]
 pub fn record_hash(record: &RecordParts<'_>) -> u32 {
     let (head, rest) = record.record.split_at(record.body_offset);
     let hash = XxHash3_64::oneshot(head) ^ XxHash3_64::oneshot(&rest[record.body.len()..]).rotate_left(1);
@@ -63,6 +65,7 @@ pub fn record_hash(record: &RecordParts<'_>) -> u32 {
 }
 
 /// 8 bits, which change with every single bit of the unit.
+#[inline]
 fn entry_hash(topic: &[u8], queue_id: i32, offset: i64, unit: Unit) -> u32 {
     // There it is a time, which depends on the settings.
     let tags_code = if topic == SCHEDULE_TOPIC.as_bytes() { 0 } else { unit.tags_code };

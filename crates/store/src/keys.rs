@@ -68,6 +68,7 @@ impl<'a> IndexedFields<'a> {
     }
 
     /// Passes on each hash that a message with this topic and sysFlag is indexed by. Invalid UTF-8 is hashed as in Java.
+    #[inline]
     pub(crate) fn each_hash(&self, topic: &[u8], flags: i32, topics: &mut TopicHash, mut each: impl FnMut(i32)) {
         if self.is_empty() || sys_flag::transaction_type(flags) == sys_flag::TRANSACTION_ROLLBACK {
             return;

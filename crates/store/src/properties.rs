@@ -22,7 +22,9 @@ pub struct StoreProperties<'a> {
 impl<'a> StoreProperties<'a> {
     pub(crate) fn of(text: &'a str) -> Self {
         let mut found = Self::default();
-        properties::for_each(text, |name, value, _| found.note(name, value));
+        properties::for_each(text, |property, _| {
+            property.into_iter().for_each(|(name, value)| found.note(name, value))
+        });
         found
     }
 

@@ -24,11 +24,13 @@ impl TagsCode {
     }
 
     /// The tags code for these tags regardless of topic; see [`in_topic`](TagsCode::in_topic).
+    #[inline]
     pub(crate) fn of_tags(tags: Option<&str>) -> Self {
         Self::Hash(tags.map_or(0, |tags| properties::java_string_hash(tags).into()))
     }
 
     /// Adjusts the code for a topic, which may be the schedule topic.
+    #[inline]
     pub(crate) fn in_topic(self, topic: &str, properties: &str, delay_levels: &[Duration]) -> Self {
         if topic == SCHEDULE_TOPIC
             && let Some(level) = properties::get(properties, properties::name::DELAY)

@@ -198,6 +198,7 @@ impl Batch {
     }
 
     /// Where a record or its first copy is stored.
+    #[inline]
     pub(crate) fn outcome(&self, index: usize) -> Option<PutOutcome> {
         match self.fate(index) {
             Fate::Kept(index) => self.records.outcome(index),

@@ -38,6 +38,26 @@ pub(crate) struct SentProperties<'a> {
     pub(crate) parsed: ParsedProperties,
     pub(crate) for_store: StoreProperties<'a>,
     pub(crate) ids: SentIds<'a>,
+    /// It names a schedule, whether or not its sender may do that.
+    pub(crate) names_schedule: bool,
+}
+
+impl<'a> SentProperties<'a> {
+    /// Records a property, and returns whether it is stored.
+    #[inline]
+    fn note(&mut self, name: &str, value: &'a str, sender: Setter) -> bool {
+        self.names_schedule |= name == name::SCHEDULE;
+        if !sender.may_set(name) {
+            return false;
+        }
+        self.parsed.note(name, value);
+        if name == PRIORITY && self.parsed.priority.is_none() {
+            return false;
+        }
+        self.for_store.note(name, value);
+        self.ids.note(name, value);
+        true
+    }
 }
 
 /// What deduplication needs of them.
@@ -52,7 +72,7 @@ pub(crate) struct SentIds<'a> {
 impl<'a> SentIds<'a> {
     pub(crate) fn of(text: &'a str) -> Self {
         let mut ids = Self::default();
-        properties::for_each(text, |name, value, _| ids.note(name, value));
+        properties::for_each(text, |property, _| property.into_iter().for_each(|(name, value)| ids.note(name, value)));
         ids
     }
 
@@ -93,21 +113,16 @@ impl BrokerProperties {
 
     /// Writes the properties as they are stored into `out`, which is emptied first: the sender's without those that it may
     /// not set, then the broker's. A missing UNIQ_KEY is left to the caller.
+    #[inline]
     pub(crate) fn edit<'a>(&self, source: &'a str, sender: Setter, out: &mut String) -> SentProperties<'a> {
         let mut sent = SentProperties::default();
         out.clear();
         // Neighbours that are kept are copied together, which usually is all of them.
         let mut kept = 0..0;
-        properties::for_each(source, |name, value, entry| {
-            if !sender.may_set(name) {
+        properties::for_each(source, |property, entry| {
+            if property.is_some_and(|(name, value)| !sent.note(name, value, sender)) {
                 return;
             }
-            sent.parsed.note(name, value);
-            if name == PRIORITY && sent.parsed.priority.is_none() {
-                return;
-            }
-            sent.for_store.note(name, value);
-            sent.ids.note(name, value);
             if entry.start != kept.end + 1 || kept.is_empty() {
                 append_entries(out, &source[kept.clone()]);
                 kept.start = entry.start;
@@ -138,7 +153,7 @@ impl ParsedProperties {
     }
 
     /// Records a property. Of several with one name, the last counts.
-    #[inline]
+    #[inline(always)]
     fn note(&mut self, name: &str, value: &str) {
         match name {
             name::WAIT => self.no_wait = !value.eq_ignore_ascii_case("true"),

@@ -22,6 +22,7 @@ pub(crate) enum Setter {
 
 impl Setter {
     /// As whom a client sends to a topic.
+    #[inline]
     pub(crate) fn of_send(topic: &str, is_ordinary_user: bool) -> Self {
         match names::holds_failed_messages(topic) {
             true => Self::Consumer,
@@ -30,7 +31,7 @@ impl Setter {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn may_set(self, property: &str) -> bool {
         let least_trusted = match property {
             name::CLUSTER

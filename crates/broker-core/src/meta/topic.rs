@@ -131,11 +131,21 @@ impl Topic {
     }
 
     /// A queue's handle. The caller has checked the id against the queue counts.
+    #[inline]
     pub fn queue(&self, store: &MessageStore, queue_id: i32) -> Result<Cow<'_, QueueHandle>, StoreError> {
         let index = usize::try_from(queue_id).unwrap_or(usize::MAX);
-        if let Some(queue) = self.kept_queue(index) {
-            return Ok(Cow::Borrowed(queue));
+        match self.kept_queue(index) {
+            Some(queue) => Ok(Cow::Borrowed(queue)),
+            None => self.open_queue(store, queue_id, index),
         }
+    }
+
+    fn open_queue(
+        &self,
+        store: &MessageStore,
+        queue_id: i32,
+        index: usize,
+    ) -> Result<Cow<'_, QueueHandle>, StoreError> {
         let count = usize::try_from(self.config.read_queue_nums.max(self.config.write_queue_nums)).unwrap_or_default();
         let queue = store.queue(&self.config.topic_name, queue_id)?;
         let slot = self.queues.get(index).or_else(|| {
@@ -159,6 +169,7 @@ impl Topic {
     }
 
     /// Prefetches a queue for an upcoming put.
+    #[inline]
     pub fn prefetch_queue(&self, queue_id: i32) {
         self.stats().prefetch(queue_id);
         if let Some(queue) = usize::try_from(queue_id).ok().and_then(|index| self.kept_queue(index)) {
@@ -166,6 +177,7 @@ impl Topic {
         }
     }
 
+    #[inline]
     fn kept_queue(&self, index: usize) -> Option<&QueueHandle> {
         match self.queues.get(index) {
             Some(slot) => slot.get(),

@@ -51,6 +51,7 @@ impl From<TopicWait> for Ticket {
 
 impl Ticket {
     /// Whether it may be acknowledged now; if not, pass it to [`Writer::acknowledge`].
+    #[inline]
     pub fn is_ready(&self) -> bool {
         !self.awaits_flush && self.awaits_topic == TopicWait::None && self.awaits_slaves.is_none()
     }
@@ -66,6 +67,7 @@ impl Ticket {
     }
 
     /// The ticket of one request in a batch. `no_wait` is its property WAIT=false.
+    #[inline]
     pub(crate) fn of_request(self, no_wait: bool, awaits_topic: TopicWait) -> Self {
         if !no_wait {
             return Self { awaits_topic, ..self };

@@ -32,6 +32,7 @@ pub(super) struct Run {
 
 impl Puts {
     /// Adds a request that puts messages to a queue of a topic.
+    #[inline]
     pub(crate) fn add(&mut self, topic: &Arc<TopicStats>, queue: &QueueHandle, messages: usize, bytes: usize) {
         let level_queue = (queue.topic() == names::RMQ_SYS_SCHEDULE_TOPIC).then(|| queue.queue_id());
         let (messages, bytes) = (messages as u64, bytes as u64);
@@ -54,6 +55,7 @@ impl Puts {
     }
 
     /// Records the queue that a producer named for the request added last; its messages may wait in another one.
+    #[inline]
     pub(crate) fn sent_to(&mut self, topic: &str, queue_id: i32, is_half: bool) {
         if is_half {
             self.halves.push(topic.into());

@@ -11,6 +11,7 @@ use rocketmq_broker_core::ops::send::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::transaction::{EndRequest, Resolution};
 use rocketmq_broker_core::ops::send::{Numbered, SendOptions, SendRequest, prepare_retry};
 use rocketmq_broker_core::ops::tickets::Ticket;
+use rocketmq_broker_core::quota::Account;
 use rocketmq_codec::header::{
     ConsumerSendMsgBackRequestHeader, EndTransactionRequestHeader, RecallMessageRequestHeader,
     RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2,
@@ -39,6 +40,7 @@ pub(super) fn send_header<'a>(request: &'a Command<'_>) -> Result<SendMessageReq
     Ok(fields)
 }
 
+#[inline]
 pub(super) fn send_request<'a>(
     header: &'a SendMessageRequestHeaderV2<'_>,
     body: &'a [u8],
@@ -69,57 +71,91 @@ pub(super) fn send_request<'a>(
 
 pub(super) fn send_message(mut call: Call<'_>) -> Handled {
     let request = call.request;
-    add_send(&mut call, request.code, &send_header(request)?, request.body, ReplyTo::of(request))
+    let header = send_header(request)?;
+    if let Some(age_ms) = header.retry_age
+        && !prepare_retry(call.core, age_ms.unsigned_abs())?
+    {
+        call.session.is_unfinished = true;
+        return Ok(());
+    }
+    let source = Source::of(&call, &header.producer_group, header.producer_id.as_deref(), header.timeout);
+    let quotas = source.quotas(&call, &header.topic);
+    source.add_send(&mut call, quotas.as_ref(), (request.code, &header, request.body), ReplyTo::of(request))
 }
 
-/// Adds a send to the session's batch. `code` and `header` are those that it has as a request of its own.
-pub(super) fn add_send(
-    Call { front, core, connection, session, request, user, .. }: &mut Call<'_>,
-    code: i32,
-    header: &SendMessageRequestHeaderV2<'_>,
-    body: &[u8],
-    to: ReplyTo,
-) -> Handled {
-    let mut send = send_request(header, body, connection);
-    if let Some(age_ms) = send.options.retry_age_ms
-        && !prepare_retry(core, age_ms)?
-    {
-        session.is_unfinished = true;
-        return Ok(());
+/// Where the sends of one request come from.
+pub(super) struct Source<'a> {
+    user: Option<&'a str>,
+    is_ordinary_user: bool,
+    account: Option<Arc<Account>>,
+    group: &'a str,
+    is_oneway: bool,
+    /// A sender that has one obeys waits.
+    producer_id: Option<&'a str>,
+    time_left: Option<Duration>,
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn of(call: &Call<'a>, group: &'a str, producer_id: Option<&'a str>, timeout_ms: Option<i64>) -> Self {
+        let Call { front, session, request, user, .. } = call;
+        let is_oneway = request.is_oneway();
+        // A one-way sender would learn neither of a wait nor of a refusal.
+        let producer_id = producer_id.filter(|_| !is_oneway);
+        // The timeout only limits the delay of a response.
+        let timeout_ms = timeout_ms.filter(|_| producer_id.is_none());
+        Self {
+            user: user.map(|user| user.name()),
+            is_ordinary_user: front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super()),
+            account: session.quotas.account.clone(),
+            group,
+            is_oneway,
+            producer_id,
+            time_left: timeout_ms.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs())),
+        }
     }
-    send.options.skips_committed = code == request_code::SEND_MESSAGE_ONCE;
-    send.options.is_ordinary_user =
-        front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
-    let is_oneway = request.is_oneway();
-    // A one-way sender would learn neither of a wait nor of a refusal.
-    let producer_id = if is_oneway { None } else { header.producer_id.as_deref() };
-    let obeys_waits = producer_id.is_some();
-    if let (Some(producer_id), Some(sequence)) = (producer_id, header.series.and_then(Sequence::of_series)) {
-        send.options.numbered = Some(Numbered { user: user.map(|user| user.name()), producer_id, sequence });
+
+    /// Those of its sends to a topic.
+    pub(super) fn quotas(&self, call: &Call<'_>, topic: &str) -> Option<SendQuotas> {
+        let Self { account, group, is_oneway, time_left, .. } = self;
+        let sender = Sender { account: account.as_ref(), peer: call.connection.peer(), group, is_oneway: *is_oneway };
+        SendQuotas::of(call.core, &sender, topic, *time_left)
     }
-    // The timeout only limits the delay of a response.
-    let timeout = if obeys_waits { None } else { header.timeout };
-    let time_left = timeout.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs()));
-    let sender =
-        Sender { account: session.quotas.account.as_ref(), peer: send.peer, group: &header.producer_group, is_oneway };
-    let quotas = SendQuotas::of(core, &sender, send.topic, time_left);
-    if !is_oneway {
-        let series = if send.options.numbered.is_some() { None } else { header.series };
-        session.quotas.admit_send(core, quotas.as_ref(), &send, series, obeys_waits)?;
-    } else if let Some(quotas) = &quotas
-        && !session.quotas.admit_oneway(core, quotas, &send, &front.slowed_oneways)?
-    {
-        return Ok(());
+
+    /// Adds a send to the session's batch. It comes as the code, header and body that it has as a request of its own.
+    #[inline(always)]
+    pub(super) fn add_send(
+        &self,
+        Call { front, core, connection, session, .. }: &mut Call<'_>,
+        quotas: Option<&SendQuotas>,
+        (code, header, body): (i32, &SendMessageRequestHeaderV2<'_>, &[u8]),
+        to: ReplyTo,
+    ) -> Handled {
+        let Self { user, is_oneway, producer_id, .. } = *self;
+        let mut send = send_request(header, body, connection);
+        send.options.skips_committed = code == request_code::SEND_MESSAGE_ONCE;
+        send.options.is_ordinary_user = self.is_ordinary_user;
+        send.options.account = self.account.as_ref();
+        if let (Some(producer_id), Some(sequence)) = (producer_id, header.series.and_then(Sequence::of_series)) {
+            send.options.numbered = Some(Numbered { user, producer_id, sequence });
+        }
+        let obeys_waits = producer_id.is_some();
+        if !is_oneway {
+            let series = if send.options.numbered.is_some() { None } else { header.series };
+            session.quotas.admit_send(core, quotas, &send, series, obeys_waits)?;
+        } else if let Some(quotas) = quotas
+            && !session.quotas.admit_oneway(core, quotas, &send, &front.slowed_oneways)?
+        {
+            return Ok(());
+        }
+        let added = session.batch.add(core, &send)?;
+        let (due, waits) = match quotas {
+            Some(quotas) if obeys_waits => (None, quotas.charge_with_waits(amounts_of(&send))),
+            Some(quotas) => (quotas.charge(amounts_of(&send)), Waits::default()),
+            None => (None, Waits::default()),
+        };
+        session.pending_sends.push(PendingSend { to, is_oneway, added, due, waits });
+        Ok(())
     }
-    send.options.account = session.quotas.account.as_ref();
-    let added = session.batch.add(core, &send)?;
-    let (due, waits) = match quotas {
-        Some(quotas) if obeys_waits => (None, quotas.charge_with_waits(amounts_of(&send))),
-        Some(quotas) => (quotas.charge(amounts_of(&send)), Waits::default()),
-        None => (None, Waits::default()),
-    };
-    session.pending_sends.push(PendingSend { to, is_oneway, added, due, waits });
-    Ok(())
 }
 
 /// Stores the session's batch and responds to its sends: into `out`, or later if their tickets require it. Returns false, and keeps
@@ -140,19 +176,20 @@ pub(super) fn store_batch(
     }
     let mut at_once = Replies::after(std::mem::take(out));
     let mut deferred: BTreeMap<(Ticket, Option<Duration>), Replies> = BTreeMap::new();
-    for send in session.pending_sends.drain(..) {
+    for send in &session.pending_sends {
         match &stored {
             Ok(_) if send.is_oneway => {}
             Ok(ticket) => {
                 let ticket = send.added.ticket(*ticket);
                 let is_ready = ticket.is_ready() && send.due.is_none();
                 let replies = if is_ready { &mut at_once } else { deferred.entry((ticket, send.due)).or_default() };
-                replies.stored(core, &config, batch, &send);
+                replies.stored(core, &config, batch, send);
             }
             Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
             Err(refusal) => at_once.refused(core, &config, refusal, send.to),
         }
     }
+    session.pending_sends.clear();
     *out = at_once.into_frames(core, &config);
     for (when, replies) in deferred {
         send_when_acknowledged(core, connection, when, replies.into_frames(core, &config));

@@ -39,6 +39,7 @@ pub(super) struct SessionQuotas {
 impl SessionQuotas {
     /// Checks a send that gets a response. One that follows a refused send of its series is refused too, whatever the quotas say by
     /// now, so that the client can repeat them in order.
+    #[inline]
     pub(super) fn admit_send(
         &mut self,
         core: &Core,

@@ -1,4 +1,5 @@
 //! SEND_MESSAGES: the sends that share a frame. Each is authorized, counted and stored as if it had come alone.
+//! What follows from the topic is decided once for each run of entries that have the same.
 
 use std::borrow::Cow;
 
@@ -7,6 +8,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::backlog::would_block;
+use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
 use rocketmq_broker_core::ops::traffic::ResponseMode;
 use rocketmq_codec::header::{SendMessageRequestHeaderV2, SendMessagesRequestHeader};
 use rocketmq_codec::message::sends::{Entries, Entry};
@@ -16,8 +18,15 @@ use rocketmq_remoting::reply::{Handled, header};
 use super::context::{Call, ReplyTo};
 use super::denial::refusal;
 use super::permission::visit_destination;
-use super::send::add_send;
+use super::send::Source;
 use super::send_reply::{refuse_send, write_send_refusal};
+
+/// Consecutive entries with one topic and one request code, which the frame's user may send.
+struct Run<'e> {
+    topic: Cow<'e, str>,
+    code: i32,
+    quotas: Option<SendQuotas>,
+}
 
 pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
     let request = call.request;
@@ -25,16 +34,20 @@ pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
         return Err(Refusal::new(response_code::INVALID_PARAMETER, "sends that share a frame cannot be one-way"));
     }
     let common: SendMessagesRequestHeader<'_> = header(request)?;
-    let entries =
+    let mut entries =
         Entries::new(request.body).map_err(|error| Refusal::new(response_code::MESSAGE_ILLEGAL, error.to_string()))?;
     let first = call.session.blocked_entry.take().unwrap_or(0);
+    entries.by_ref().take(first.into()).for_each(drop);
     let is_measured = call.session.is_measured;
-    let mut permitted = Vec::new();
-    for (index, entry) in (0..).zip(entries).skip(first.into()) {
-        let (code, header) = (entry.request_code(), entry.header(&common));
-        let to = ReplyTo { entry: Some(index), ..ReplyTo::of(request) };
-        let added = check_permission(&call, &entry, &header, &mut permitted)
-            .and_then(|()| add_send(&mut call, code, &header, entry.body, to));
+    let source = Source::of(&call, &common.producer_group, common.producer_id.as_deref(), common.timeout);
+    let (mut permitted, mut run) = (Vec::new(), None);
+    for index in first..u16::MAX {
+        let Some(entry) = &entries.next() else { break };
+        let (code, to) = (entry.request_code(), ReplyTo { entry: Some(index), ..ReplyTo::of(request) });
+        let added = match Run::join(&mut run, &call, &source, (entry, &common), &mut permitted) {
+            Ok(run) => source.add_send(&mut call, run.quotas.as_ref(), (code, &entry.header(&common), entry.body), to),
+            Err(refusal) => Err(refusal),
+        };
         if would_block(&added) {
             call.session.blocked_entry = Some(index);
             return Ok(());
@@ -48,6 +61,29 @@ pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
         }
     }
     Ok(())
+}
+
+impl<'e> Run<'e> {
+    /// The run of an entry: the `last` one, or a new one that has passed its checks.
+    #[inline]
+    fn join<'r>(
+        last: &'r mut Option<Self>,
+        call: &Call<'_>,
+        source: &Source<'_>,
+        (entry, common): (&Entry<'e>, &SendMessagesRequestHeader<'_>),
+        permitted: &mut Vec<Cow<'e, str>>,
+    ) -> Result<&'r Self, Refusal> {
+        let (topic, code) = (&entry.topic, entry.request_code());
+        // The permission for a failed message depends on its properties too.
+        last.take_if(|run| run.topic != *topic || run.code != code || names::holds_failed_messages(topic));
+        match last {
+            Some(run) => Ok(run),
+            None => {
+                check_permission(call, entry, &entry.header(common), permitted)?;
+                Ok(last.insert(Self { topic: topic.clone(), code, quotas: source.quotas(call, topic) }))
+            }
+        }
+    }
 }
 
 /// `permitted` has the sorted topics that this frame may send anything to.

@@ -15,6 +15,7 @@ pub struct HostAddr {
 }
 
 impl From<SocketAddr> for HostAddr {
+    #[inline]
     fn from(addr: SocketAddr) -> Self {
         Self { ip: addr.ip().to_canonical(), port: addr.port().into() }
     }
@@ -31,6 +32,7 @@ impl fmt::Display for HostAddr {
 
 impl HostAddr {
     /// Bytes it takes in a record: 8 or 20.
+    #[inline]
     pub fn encoded_len(&self) -> usize {
         encoded_len(self.ip.is_ipv6())
     }
@@ -40,6 +42,7 @@ impl HostAddr {
         Some(Self { ip, port: reader.i32()? })
     }
 
+    #[inline]
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         match self.ip {
             IpAddr::V4(ip) => out.extend_from_slice(&ip.octets()),
@@ -49,6 +52,7 @@ impl HostAddr {
     }
 }
 
+#[inline]
 pub(super) fn encoded_len(v6: bool) -> usize {
     if v6 { 20 } else { 8 }
 }

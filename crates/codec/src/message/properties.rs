@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::bytes::{each_low_byte, find_either, text};
+use crate::bytes::{BLOCK_BYTES, find_either, low_bytes, text};
 
 /// Between name and value.
 pub const NAME_VALUE_SEPARATOR: char = '\u{1}';
@@ -138,6 +138,13 @@ pub mod name {
     pub const DLQ_ORIGIN_MESSAGE_ID: &str = "DLQ_ORIGIN_MESSAGE_ID";
 }
 
+/// Whether only an application can know a property with this name, as with most of theirs: no name that a broker acts
+/// on begins with a letter in lower case.
+#[inline]
+fn is_of_application(name: &[u8]) -> bool {
+    name.first().is_some_and(u8::is_ascii_lowercase)
+}
+
 /// Names and values in order.
 #[inline]
 pub fn iter(properties: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -187,14 +194,14 @@ fn find_each<const N: usize>(properties: &[u8], names: [&str; N]) -> [Option<Ran
     found
 }
 
-/// As [`iter`], in less time. `visit` also gets the range from the start of the name to the end of the value.
+/// As [`iter`], in less time, for a broker. `visit` gets the range from the start of the name to the end of the value.
+/// It gets the name and the value too, unless the name shows that the property is an application's.
 #[inline]
-pub fn for_each<'a>(properties: &'a str, mut visit: impl FnMut(&'a str, &'a str, Range<usize>)) {
+pub fn for_each<'a>(properties: &'a str, mut visit: impl FnMut(Option<(&'a str, &'a str)>, Range<usize>)) {
     each_entry(properties.as_bytes(), |name, value| {
         let entry = name.start..value.end;
-        if let (Some(name), Some(value)) = (properties.get(name), properties.get(value)) {
-            visit(name, value, entry);
-        }
+        let is_skipped = properties.as_bytes().get(name.clone()).is_none_or(is_of_application);
+        visit(if is_skipped { None } else { properties.get(name).zip(properties.get(value)) }, entry);
     });
 }
 
@@ -202,20 +209,26 @@ pub fn for_each<'a>(properties: &'a str, mut visit: impl FnMut(&'a str, &'a str,
 #[inline]
 fn each_entry(properties: &[u8], mut visit: impl FnMut(Range<usize>, Range<usize>)) {
     let (mut start, mut name_end) = (0, None);
-    let separate = |at: usize| match properties.get(at).copied().map(char::from) {
-        Some(NAME_VALUE_SEPARATOR) => name_end = name_end.or(Some(at)),
-        Some(PROPERTY_SEPARATOR) | None => {
-            if let Some(name_end) = name_end.take()
-                && start < name_end
-                && name_end + 1 < at
-            {
-                visit(start..name_end, name_end + 1..at);
+    for block in (0..properties.len() + 1).step_by(BLOCK_BYTES) {
+        let mut found = low_bytes(properties, block);
+        while found != 0 {
+            let at = block + found.trailing_zeros() as usize;
+            found &= found - 1;
+            match properties.get(at).copied().map(char::from) {
+                Some(NAME_VALUE_SEPARATOR) => name_end = name_end.or(Some(at)),
+                Some(PROPERTY_SEPARATOR) | None => {
+                    if let Some(name_end) = name_end.take()
+                        && start < name_end
+                        && name_end + 1 < at
+                    {
+                        visit(start..name_end, name_end + 1..at);
+                    }
+                    start = at + 1;
+                }
+                Some(_) => {}
             }
-            start = at + 1;
         }
-        Some(_) => {}
-    };
-    each_low_byte(properties, separate);
+    }
 }
 
 /// Appends a property, with the separator that may be missing before it.
@@ -249,30 +262,51 @@ pub fn set(properties: &mut String, name: &str, value: &str) {
 }
 
 /// `String.hashCode` of Java: over UTF-16 units.
+#[inline]
 pub fn java_string_hash(text: &str) -> i32 {
     java_string_hash_on(0, text)
 }
 
 /// Continues the Java hash `hash` of a prefix with `text`.
+#[inline]
 pub fn java_string_hash_on(hash: i32, text: &str) -> i32 {
-    if text.is_ascii() { ascii_hash_on(hash, text.as_bytes()) } else { text.encode_utf16().fold(hash, hash_step) }
+    ascii_hash_on(hash, text.as_bytes()).unwrap_or_else(|| utf16_hash_on(hash, text))
 }
 
 /// The same for arbitrary bytes; invalid UTF-8 is hashed as Java decodes it.
+#[inline]
 pub fn java_bytes_hash_on(hash: i32, bytes: &[u8]) -> i32 {
-    if bytes.is_ascii() { ascii_hash_on(hash, bytes) } else { java_string_hash_on(hash, &text(bytes)) }
+    ascii_hash_on(hash, bytes).unwrap_or_else(|| utf16_hash_on(hash, &text(bytes)))
 }
 
-fn ascii_hash_on(hash: i32, bytes: &[u8]) -> i32 {
-    // Four bytes at a time, so that the dependency chain has one multiplication instead of four.
-    let (fours, rest) = bytes.as_chunks::<4>();
-    let hash = fours.iter().fold(hash, |hash, [a, b, c, d]| {
-        let low = i32::from(*a) * 29_791 + i32::from(*b) * 961 + i32::from(*c) * 31 + i32::from(*d);
-        hash.wrapping_mul(923_521).wrapping_add(low)
-    });
-    rest.iter().fold(hash, |hash, byte| hash_step(hash, (*byte).into()))
+#[cold]
+fn utf16_hash_on(hash: i32, text: &str) -> i32 {
+    text.encode_utf16().fold(hash, hash_step)
 }
 
+/// `None` unless all bytes are ASCII.
+#[inline]
+fn ascii_hash_on(mut hash: i32, bytes: &[u8]) -> Option<i32> {
+    const EVEN_BYTES: u64 = 0x00FF_00FF_00FF_00FF;
+    const EVEN_PAIRS: u64 = 0x0000_FFFF_0000_FFFF;
+    let (words, rest) = bytes.as_chunks::<8>();
+    let mut all_bits = 0;
+    for word in words.iter().map(|word| u64::from_le_bytes(*word)) {
+        // The hashes of neighbors are joined side by side in one word: of 2 bytes, then of 4, and then of all 8.
+        let pairs = (word & EVEN_BYTES) * 31 + (word >> 8 & EVEN_BYTES);
+        let fours = (pairs & EVEN_PAIRS) * 31_u64.pow(2) + (pairs >> 16 & EVEN_PAIRS);
+        let eight = (fours as i32).wrapping_mul(31_i32.pow(4)).wrapping_add((fours >> 32) as i32);
+        hash = hash.wrapping_mul(const { 31_i32.wrapping_pow(8) }).wrapping_add(eight);
+        all_bits |= word;
+    }
+    for byte in rest {
+        hash = hash_step(hash, (*byte).into());
+        all_bits |= u64::from(*byte);
+    }
+    (all_bits & 0x8080_8080_8080_8080 == 0).then_some(hash)
+}
+
+#[inline]
 fn hash_step(hash: i32, unit: u16) -> i32 {
     hash.wrapping_mul(31).wrapping_add(unit.into())
 }
@@ -281,4 +315,42 @@ fn hash_step(hash: i32, unit: u16) -> i32 {
 /// (`MessageExtBrokerInner.java#tagsString2tagsCode`).
 pub fn tags_code(properties: &str) -> i64 {
     get(properties, name::TAGS).map_or(0, |tags| java_string_hash(tags).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_name_that_a_broker_knows_passes_for_that_of_an_application() {
+        let constants = include_str!("properties.rs").lines().filter(|line| line.starts_with("    pub const "));
+        let names: Vec<_> = constants.filter_map(|line| line.split('"').nth(1)).collect();
+        assert!(names.contains(&name::UNIQ_KEY));
+        assert_eq!(names.iter().find(|name| is_of_application(name.as_bytes())), None);
+    }
+
+    #[test]
+    fn separators_are_found_at_every_place_of_a_block() {
+        for (padding, end) in (1..3 * BLOCK_BYTES).flat_map(|padding| ["", "\u{2}", "\u{3}"].map(|end| (padding, end)))
+        {
+            let text = format!("A\u{1}{}\u{2}\u{2}b\u{1}\u{e9}\u{2}C\u{1}\u{1}{end}", "x".repeat(padding));
+            let mut found = Vec::new();
+            for_each(&text, |property, entry| found.push((property, text.get(entry).unwrap().to_owned())));
+            let expected: Vec<_> = iter(&text)
+                .map(|(name, value)| ((name != "b").then_some((name, value)), format!("{name}\u{1}{value}")))
+                .collect();
+            assert_eq!((found.len(), found), (3, expected));
+        }
+    }
+
+    #[test]
+    fn a_text_of_any_length_has_the_hash_of_its_utf_16_units() {
+        for (length, other) in (0..40).flat_map(|length| ["", "\u{7f}", "\u{e9}"].map(|other| (length, other))) {
+            let ascii: String = ('A'..='z').rev().take(length).collect();
+            for text in [format!("{ascii}{other}"), format!("{other}{ascii}")] {
+                let expected = text.encode_utf16().fold(-7, hash_step);
+                assert_eq!([java_string_hash_on(-7, &text), java_bytes_hash_on(-7, text.as_bytes())], [expected; 2]);
+            }
+        }
+    }
 }

@@ -168,6 +168,7 @@ impl<'a> RecordParts<'a> {
     ///
     /// # Errors
     /// The errors of [`decode_record`] without the CRC check.
+    #[inline]
     pub fn of(buf: &'a [u8]) -> Result<Self, RecordError> {
         let have = buf.len();
         let (Some(length), Some(magic)) = (i32_at(buf, 0), i32_at(buf, 4)) else {
@@ -204,6 +205,7 @@ impl<'a> RecordParts<'a> {
     }
 
     /// Offset in the commit log.
+    #[inline]
     pub fn physical_offset(&self) -> i64 {
         i64_at(self.record, PHYSICAL_OFFSET_AT).unwrap_or_default()
     }
@@ -214,6 +216,7 @@ impl<'a> RecordParts<'a> {
     }
 
     /// Milliseconds since the epoch at the broker.
+    #[inline]
     pub fn store_timestamp(&self) -> i64 {
         i64_at(self.record, store_timestamp_at(self.sys_flag)).unwrap_or_default()
     }
@@ -246,6 +249,7 @@ impl<'a> RecordParts<'a> {
     }
 }
 
+#[inline]
 fn part<'a>(reader: &mut Reader<'a>, field: &'static str, length: i64) -> Result<&'a [u8], RecordError> {
     let bytes = usize::try_from(length).ok().and_then(|length| reader.bytes(length));
     bytes.ok_or(RecordError::Length { field, length })
@@ -295,6 +299,7 @@ pub struct RecordLayout {
 ///
 /// # Errors
 /// [`RecordError::Length`] for a topic, body or property string that the format cannot hold; nothing is appended then.
+#[inline]
 pub fn encode_record(out: &mut Vec<u8>, fields: &RecordFields<'_>) -> Result<RecordLayout, RecordError> {
     let (topic, body, properties) = (fields.topic.as_bytes(), fields.body, fields.properties.as_bytes());
     let too_long = |field, bytes: &[u8]| RecordError::Length { field, length: bytes.len() as i64 };
@@ -343,6 +348,7 @@ pub fn encode_record(out: &mut Vec<u8>, fields: &RecordFields<'_>) -> Result<Rec
 }
 
 /// Fills in what only the append knows. `record` is a whole record; the place of the store timestamp depends on its sysFlag.
+#[inline]
 pub fn patch_record(record: &mut [u8], queue_offset: i64, physical_offset: i64, store_timestamp: i64) {
     let store_timestamp_at = store_timestamp_at(i32_at(record, SYS_FLAG_AT).unwrap_or_default());
     overwrite(record, QUEUE_OFFSET_AT, &queue_offset.to_be_bytes());
@@ -350,6 +356,7 @@ pub fn patch_record(record: &mut [u8], queue_offset: i64, physical_offset: i64, 
     overwrite(record, store_timestamp_at, &store_timestamp.to_be_bytes());
 }
 
+#[inline]
 fn store_timestamp_at(sys_flag: i32) -> usize {
     BORN_HOST_AT + host::encoded_len(sys_flag & sys_flag::BORN_HOST_V6 != 0)
 }

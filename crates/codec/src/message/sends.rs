@@ -72,6 +72,7 @@ pub struct Entry<'a> {
 
 impl Entry<'_> {
     /// The code of the request that sends it alone.
+    #[inline]
     pub fn request_code(&self) -> i32 {
         match (self.is_once, self.is_batch) {
             (true, _) => SEND_MESSAGE_ONCE,
@@ -81,6 +82,7 @@ impl Entry<'_> {
     }
 
     /// The header of that request.
+    #[inline]
     pub fn header<'h>(&'h self, common: &'h SendMessagesRequestHeader<'_>) -> SendMessageRequestHeaderV2<'h> {
         SendMessageRequestHeaderV2 {
             producer_group: Cow::Borrowed(&common.producer_group),
@@ -204,6 +206,7 @@ impl<'a> Entries<'a> {
 impl<'a> Iterator for Entries<'a> {
     type Item = Entry<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Entry<'a>> {
         let Parts { mut numbers, kind, topic, body, properties } = Parts::read(&mut self.reader)?;
         self.left -= 1;
@@ -239,6 +242,7 @@ struct Parts<'a> {
 }
 
 impl<'a> Parts<'a> {
+    #[inline]
     fn read(reader: &mut Reader<'a>) -> Option<Self> {
         let bytes = usize::try_from(reader.i32()?).ok()?;
         let mut entry = Reader::new(reader.bytes(bytes.checked_sub(4)?)?);
@@ -268,6 +272,7 @@ pub struct Stored<'a> {
 
 impl<'a> Stored<'a> {
     /// Appends it to a response body. Its recall handle must have fewer than 32,768 bytes.
+    #[inline]
     pub fn append(&self, out: &mut Vec<u8>) {
         let handle = self.recall_handle.unwrap_or_default();
         out.extend_from_slice(&self.entry.to_be_bytes());

@@ -238,6 +238,7 @@ impl Connection {
     }
 
     /// The other end, which may be behind a tunnel, or the client that it [stands for](Self::forward_for).
+    #[inline]
     pub fn peer(&self) -> SocketAddr {
         *self.forwarded_for.get().or(self.tunneled_from.get()).unwrap_or(&self.peer)
     }

@@ -13,6 +13,7 @@ impl PutBatch {
     }
 
     /// As [`push`](PutBatch::push), for a caller that has `found` these among the properties of the message.
+    #[inline]
     pub fn push_parsed(
         &mut self,
         store: &MessageStore,

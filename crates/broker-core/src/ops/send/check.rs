@@ -21,22 +21,18 @@ const CHECK_PROPERTIES_BYTES: usize = 80;
 /// Room for those that place a message in its lite topic, also after a wait.
 const LITE_PROPERTIES_BYTES: usize = 1_024;
 
-/// The topic to send to, created if that is allowed. `cached` has passed these checks since the topic table last changed.
-pub(super) fn check_send(
-    core: &Core,
-    cached: Option<Arc<Topic>>,
-    request: &SendRequest<'_>,
-) -> Result<Arc<Topic>, Refusal> {
+/// Refuses a send before the time from which the broker accepts any.
+pub(super) fn check_started(core: &Core) -> Result<(), Refusal> {
     let start = core.meta.config().start_accept_send_request_timestamp;
     if start > 0 && core.clock.now_ms() < start {
         let remark = format!("broker unable to service, until {start}");
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     }
-    if let Some(topic) = cached
-        && topic.name() == request.topic
-    {
-        return check_queue_id(request, topic);
-    }
+    Ok(())
+}
+
+/// The topic to send to, created if that is allowed.
+pub(super) fn check_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<Topic>, Refusal> {
     let name = request.topic;
     if core.meta.config().broker_permission & perm::WRITE == 0 && core.meta.topics.is_order_topic(name) {
         let remark = format!("the broker[{}] sending message is forbidden", core.meta.advertised().host);
@@ -59,10 +55,11 @@ pub(super) fn check_send(
         let remark = format!("topic {name} has queue.type=BatchCQ, which this broker cannot write");
         return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
     }
-    check_queue_id(request, topic)
+    Ok(topic)
 }
 
-fn check_queue_id(request: &SendRequest<'_>, topic: Arc<Topic>) -> Result<Arc<Topic>, Refusal> {
+#[inline]
+pub(super) fn check_queue_id(request: &SendRequest<'_>, topic: &Topic) -> Result<(), Refusal> {
     let config = topic.config();
     if request.queue_id >= config.write_queue_nums.max(config.read_queue_nums) {
         let remark = format!(
@@ -72,7 +69,7 @@ fn check_queue_id(request: &SendRequest<'_>, topic: Arc<Topic>) -> Result<Arc<To
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }
     topic.prefetch_queue(request.queue_id);
-    Ok(topic)
+    Ok(())
 }
 
 /// The queue of a send to a static topic of which this broker has a `share`. No consumer would read any other.
@@ -159,6 +156,7 @@ pub(super) fn check_lite(core: &Core, topic: &Topic, text: &mut String) -> Resul
 
 /// The queue in which a sent message waits, with its properties rewritten for that; `None` if it is delivered
 /// immediately.
+#[inline]
 pub(crate) fn queue_of_sent(
     core: &Core,
     parsed: &ParsedProperties,

@@ -6,6 +6,7 @@ pub(super) mod check;
 pub mod recall;
 mod request;
 mod retry_topic;
+mod run;
 mod schedule;
 pub mod transaction;
 
@@ -18,9 +19,10 @@ use rocketmq_codec::message::{batch, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
 
-use self::check::{check_lite, check_send, concerns_lite, queue_of_sent, static_queue};
+use self::check::{check_lite, check_queue_id, check_started, concerns_lite, queue_of_sent, static_queue};
 use self::recall::RecallHandle;
 pub use self::request::{SendOptions, SendRequest};
+use self::run::Run;
 use crate::context::Core;
 use crate::deduplication::marks::{Marker, mark_failed};
 use crate::error::store_error;
@@ -28,7 +30,7 @@ use crate::lanes::blocking::would_block;
 use crate::message::batch::{Batch, Fate, make_fit};
 use crate::message::duplicates::{Checks, RecordKeys};
 pub use crate::message::duplicates::{Duplicate, FirstCopy};
-use crate::message::parsed_properties::{PRIORITY, ParsedProperties, SentIds, SentProperties};
+use crate::message::parsed_properties::{BrokerProperties, PRIORITY, ParsedProperties, SentIds, SentProperties};
 use crate::message::sender_properties::Setter;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
@@ -50,8 +52,10 @@ pub struct SendBatch {
     claims: Option<Claims>,
     /// Unique ids of the added sends.
     uniq_keys: String,
-    /// The topic of the last send, with the topic table's generation before it was looked up.
-    topic: Option<(u64, Arc<Topic>)>,
+    /// That of the last send. It outlasts the batch.
+    run: Option<Run>,
+    /// The settings are read for the first send of a batch, and these stand for them.
+    broker_properties: Option<Arc<BrokerProperties>>,
     /// Properties of the current message, as they are stored.
     properties: String,
     /// Round robin for sends that name no queue.
@@ -82,11 +86,13 @@ pub struct Receipt<'a> {
 
 impl AddedSend {
     /// How many messages it has.
+    #[inline]
     pub fn message_count(&self) -> usize {
         self.messages.len()
     }
 
     /// Its own ticket, from that of the batch.
+    #[inline]
     pub fn ticket(&self, batch: Ticket) -> Ticket {
         batch.of_request(self.no_wait, self.awaits_topic)
     }
@@ -102,19 +108,7 @@ impl SendBatch {
 
     /// Checks and encodes a send.
     pub fn add(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<AddedSend, Refusal> {
-        // The generation is read before the topic. If it were read afterwards, a change in between would leave the old
-        // topic cached under the new generation, and later sends would go by its old queues and attributes.
-        let generation = core.meta.topics.generation();
-        let (topic, queue_id) = self.target(core, request, generation)?;
-        if request.body.is_empty() {
-            return Err(core.writer.message_illegal());
-        }
-        let added = if request.options.is_batch {
-            self.add_batch(core, request, &topic, queue_id)
-        } else {
-            self.add_single(core, request, &topic, queue_id)
-        };
-        self.topic = Some((generation, topic));
+        let added = self.add_checked(core, request);
         if added.is_ok() {
             self.requests += 1;
         } else if self.batch.records.is_empty() {
@@ -122,6 +116,44 @@ impl SendBatch {
             self.clear();
         }
         added
+    }
+
+    #[inline]
+    fn add_checked(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<AddedSend, Refusal> {
+        core.writer.acks.check_capacity()?;
+        let broker_properties = match self.broker_properties.take() {
+            Some(known) => known,
+            None => check_started(core).map(|()| core.broker_properties.load_full())?,
+        };
+        let run = match self.run.take() {
+            Some(run) if run.covers(core, request) => run,
+            _ => Run::begin(core, request)?,
+        };
+        let added = self.add_to(core, request, &run.topic, &broker_properties);
+        (self.run, self.broker_properties) = (Some(run), Some(broker_properties));
+        added
+    }
+
+    /// All that is decided for each send of a run.
+    #[inline]
+    fn add_to(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Topic,
+        broker_properties: &BrokerProperties,
+    ) -> Result<AddedSend, Refusal> {
+        let queue_id = self.queue_for(core, request, topic)?;
+        if request.body.is_empty() {
+            return Err(core.writer.message_illegal());
+        }
+        let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
+        let mut sent = broker_properties.edit(request.properties, sender, &mut self.properties);
+        if request.options.is_batch {
+            self.add_batch(core, request, &sent, (topic, queue_id), sender)
+        } else {
+            self.add_single(core, request, &mut sent, topic, queue_id)
+        }
     }
 
     /// Whether it should be stored before more is added.
@@ -155,6 +187,7 @@ impl SendBatch {
     }
 
     /// Where the messages of a stored send went.
+    #[inline]
     pub fn outcomes(&self, send: &AddedSend) -> impl Iterator<Item = PutOutcome> {
         send.messages.clone().filter_map(|index| self.batch.outcome(index))
     }
@@ -168,6 +201,7 @@ impl SendBatch {
     }
 
     /// Whether any message of any send was a duplicate.
+    #[inline]
     pub fn has_duplicates(&self) -> bool {
         !self.batch.duplicates.is_empty()
     }
@@ -200,6 +234,7 @@ impl SendBatch {
         debug_assert!(self.claims.as_ref().and_then(Claims::term).is_none(), "storing a batch ends its claims");
         self.batch.clear();
         self.uniq_keys.clear();
+        self.broker_properties = None;
         self.requests = 0;
     }
 
@@ -211,7 +246,10 @@ impl SendBatch {
         core: &Core,
         request: &SendRequest<'_>,
     ) -> Result<(i32, Option<(PutOutcome, Ticket)>), Refusal> {
-        let (topic, queue_id) = self.target(core, request, core.meta.topics.generation())?;
+        core.writer.acks.check_capacity()?;
+        check_started(core)?;
+        let Run { topic, .. } = Run::begin(core, request)?;
+        let queue_id = self.queue_for(core, request, &topic)?;
         if properties::get(request.properties, properties::name::DEDUPLICATION_ID).is_some() {
             return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a reply cannot have a deduplication id"));
         }
@@ -227,36 +265,26 @@ impl SendBatch {
         }
     }
 
-    /// The topic and the queue that a send asks for, if it may be sent there.
-    fn target(
-        &mut self,
-        core: &Core,
-        request: &SendRequest<'_>,
-        generation: u64,
-    ) -> Result<(Arc<Topic>, i32), Refusal> {
-        core.writer.acks.check_capacity()?;
-        let cached = match self.topic.take() {
-            Some((cached_generation, topic)) if cached_generation == generation => Some(topic),
-            _ => None,
-        };
-        let topic = check_send(core, cached, request)?;
+    /// The queue that a send asks for, if it may be sent there.
+    #[inline]
+    fn queue_for(&mut self, core: &Core, request: &SendRequest<'_>, topic: &Topic) -> Result<i32, Refusal> {
+        check_queue_id(request, topic)?;
         if let Some(share) = topic.static_share(&core.meta) {
             self.next_queue = self.next_queue.wrapping_add(1);
-            let queue_id = static_queue(core, request, share, self.next_queue)?;
-            return Ok((topic, queue_id));
+            return static_queue(core, request, share, self.next_queue);
         }
         if request.queue_id >= 0 {
-            return Ok((topic, request.queue_id));
+            return Ok(request.queue_id);
         }
         if let Some(lowest) = topic.lowest_queue(&core.meta.config()) {
-            return Ok((topic, lowest));
+            return Ok(lowest);
         }
         self.next_queue = self.next_queue.wrapping_add(1);
         let queues = topic.config().write_queue_nums;
         if queues <= 0 {
             return Err(Refusal::system_error("the topic has no queue to write to"));
         }
-        Ok((topic, (self.next_queue % queues.cast_unsigned()).cast_signed()))
+        Ok((self.next_queue % queues.cast_unsigned()).cast_signed())
     }
 
     /// `SendMessageProcessor#sendMessage`. Each step may refuse the message, so their order decides which error a
@@ -265,13 +293,14 @@ impl SendBatch {
         &mut self,
         core: &Core,
         request: &SendRequest<'_>,
+        sent: &mut SentProperties<'_>,
         topic: &Topic,
         mut queue_id: i32,
     ) -> Result<AddedSend, Refusal> {
-        let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
-        let mut sent = core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
         let parsed = &mut sent.parsed;
-        if let Some(schedule) = schedule::properties_for(core, request, request.properties, request.body)? {
+        if sent.names_schedule
+            && let Some(schedule) = schedule::properties_for(core, request, request.properties, request.body)?
+        {
             self.properties.push_str(&schedule);
         }
 
@@ -297,12 +326,12 @@ impl SendBatch {
             }
         }
         let uniq_key = self.keep_uniq_key(core, sent.for_store.unique_key);
-        let keys = self.mark_for_deduplication(core, request, topic, &sent)?;
-        let index = self.push_single(core, request, &sent, topic, queue_id)?;
+        let keys = self.mark_for_deduplication(core, request, topic, sent)?;
+        let index = self.push_single(core, request, sent, topic, queue_id)?;
         if self.batch.keys.len() == index {
             self.batch.keys.extend(keys);
         }
-        let parsed = sent.parsed;
+        let parsed = &sent.parsed;
         if parsed.is_half && request.options.skips_committed {
             self.batch.checks.skippable_halves.push(index);
         }
@@ -408,8 +437,11 @@ impl SendBatch {
             Some((waiting_topic, waiting_id)) => core.store.queue(waiting_topic, waiting_id).map(Cow::Owned),
             None => topic.queue(&core.store, queue_id),
         };
-        let queue = queue.map_err(|error| core.writer.queue_refused(error))?;
-        let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
+        let queue = match queue {
+            Ok(ref queue) => &**queue,
+            Err(error) => return Err(core.writer.queue_refused(error)),
+        };
+        let message = PutMessage { properties, ..message_to(core, queue, request, topic) };
         let bytes_before = self.batch.records.byte_len();
         // Of what the store acts on, the broker only adds a missing unique key and removes the place in a lite topic.
         let pushed = if for_store.unique_key.is_some() && for_store.light_queues.is_none() {
@@ -426,7 +458,7 @@ impl SendBatch {
         let bytes = self.batch.records.byte_len() - bytes_before;
         let waiting_topic = waits_in.and_then(|(name, _)| core.meta.topics.select(name));
         let is_half = matches!(waits_in, Some((names::TRANS_HALF_TOPIC, _)));
-        self.batch.puts.add(waiting_topic.as_deref().unwrap_or(topic).stats(), &queue, 1, bytes);
+        self.batch.puts.add(waiting_topic.as_deref().unwrap_or(topic).stats(), queue, 1, bytes);
         self.batch.puts.sent_to(topic.name(), queue_id, is_half);
         Ok(index)
     }
@@ -449,8 +481,9 @@ impl SendBatch {
         &mut self,
         core: &Core,
         request: &SendRequest<'_>,
-        topic: &Topic,
-        queue_id: i32,
+        SentProperties { parsed, for_store, .. }: &SentProperties<'_>,
+        (topic, queue_id): (&Topic, i32),
+        sender: Setter,
     ) -> Result<AddedSend, Refusal> {
         if topic.name().len() > 127 {
             let remark = format!("message topic length too long {}", topic.name().len());
@@ -463,9 +496,6 @@ impl SendBatch {
         if request.body.len() > core.store.limits().max_message_bytes() {
             return Err(core.writer.message_illegal());
         }
-        let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
-        let SentProperties { parsed, for_store, .. } =
-            core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
         if let Some(id) = for_store.unique_key {
             self.uniq_keys.push_str(id);
@@ -596,6 +626,7 @@ fn add_checks(core: &Core, checks: &mut Checks, request: &SendRequest<'_>, has_s
 }
 
 /// Builds a message, without properties, from a send.
+#[inline]
 fn message_to<'q>(
     core: &Core,
     queue: &'q QueueHandle,
