@@ -71,7 +71,7 @@ describe('the sends of one tick', () => {
   })
 
   it('are repeated in order as single requests if the broker was replaced by an older one', async () => {
-    const { remoting, producer } = await setUp({}, { sharedSends: 'true', checksOrder: 'true' })
+    const { remoting, producer } = await setUp()
     remoting.onSend = () => undefined
     const sends = ['1', '2', '3'].map(body => producer.send({ topic: 'T', body, orderingKey: 'k' }))
     await settle()

@@ -18,9 +18,9 @@ function lose({ pending, address }: FakeSend): void {
   pending.onFailed(new ConnectionError(`the connection to ${address} was lost`, address))
 }
 
-function refuse({ pending }: FakeSend): void {
+function refuse({ pending }: FakeSend, extFields: Record<string, string> = {}): void {
   const code = ResponseCode.SERVICE_NOT_AVAILABLE
-  pending.onResponse({ code, version: 0, remark: 'too few replicas', extFields: {}, body: Buffer.alloc(0) })
+  pending.onResponse({ code, version: 0, remark: 'too few replicas', extFields, body: Buffer.alloc(0) })
 }
 
 async function setUp(t: TestContext, extra = {}) {
@@ -36,12 +36,13 @@ async function setUp(t: TestContext, extra = {}) {
     extFields: { masterEpoch: String(epoch) },
     body: json({ brokerMemberGroup: broker() })
   }))
-  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+  // It stores the sends of a connection in order, but checks no numbers.
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
   const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', sendMsgTimeout: 60_000 }
   const producer = new Producer(options, registryOf(remoting))
   await producer.start()
-  const send = (body: string, timeoutMs = 60_000) =>
-    producer.send({ topic: 'T', orderingKey: 'k', body, ...extra }, timeoutMs)
+  const send = (body: string, timeoutMs = 60_000, orderingKey = 'k') =>
+    producer.send({ topic: 'T', orderingKey, body, ...extra }, timeoutMs)
   /** Lets time pass, and returns the attempts since the last call, which have to have these bodies. */
   const attempts = async (bodies: string, afterMs = 0): Promise<FakeSend[]> => {
     await settle()
@@ -84,6 +85,19 @@ describe('sends with one ordering key', () => {
     sends.push(send('3'))
     await attempts('', 1_000)
     store(hanging!)
+    for (const each of await attempts('23')) store(each)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('fail rather than be stored behind a later one, unless they are stored or have another key', async t => {
+    const { producer, send, attempts } = await setUp(t)
+    const sends = [assert.rejects(send('1'), /too few replicas/), send('2'), send('3', 60_000, 'other'), send('4')]
+    const [refused, unconfirmed, other, later] = await attempts('1234')
+    refuse(refused!)
+    refuse(unconfirmed!, { msgId: '0A00000100002A9F0000000000000001' })
+    refuse(other!)
+    store(later!)
     for (const each of await attempts('23')) store(each)
     await Promise.all(sends)
     await producer.shutdown()

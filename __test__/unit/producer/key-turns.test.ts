@@ -1,11 +1,11 @@
 /** A key has one request in flight on a broker that checks no order. */
 import assert from 'node:assert/strict'
-import { pipeline } from 'node:stream/promises'
+import { finished, pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { AbortedError, type SendError, TimeoutError } from '../../../ts/errors.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
-import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { timers } from '../../../ts/timers.js'
 import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
 import { type FakeAnswer, FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
@@ -93,8 +93,8 @@ describe("the sends of a key on Apache's broker", () => {
       producer.sendOneway(keyed('5', 'l')),
       pipeline([keyed('6', 'l')], producer.asWritable())
     ]
-    const expected = [['1'], ['2', '3'], ['4', '5'], ['6']]
-    for (const count of [1, 2, 3, 4]) {
+    const expected = [['1'], ['2', '3'], ['4', '5', '6']]
+    for (const count of [1, 2, 3]) {
       assert.deepEqual(await requests(), expected.slice(0, count))
       stored(remoting.sends.at(-1)!)
     }
@@ -295,26 +295,6 @@ describe('the sends of a key on our broker', () => {
   })
 })
 
-it('a broker that shares frames but checks no order gets one request of a key at a time', async () => {
-  const remoting = new FakeRemoting()
-  remoting.route({ T: { a: 1 } })
-  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
-  remoting.onSend = send => stored(send)
-  await using producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
-  await producer.start()
-  await producer.send(keyed('0'))
-  await settle()
-  remoting.onSend = () => undefined
-  const sends = [producer.send(keyed('1'))]
-  await settle()
-  sends.push(producer.send(keyed('2')), producer.send(keyed('3')))
-  await settle()
-  remoting.onSend = send => stored(send)
-  refused(remoting.sends[1]!, 2, 'busy')
-  await Promise.all(sends)
-  assert.deepEqual(remoting.sends.flatMap(bodiesOf), ['0', '1', '1', '2', '3'])
-})
-
 for (const isRefused of [false, true]) {
   it(`a one-way send that has waited for a ${isRefused ? 'refused' : 'stored'} one keeps its place when the broker becomes known`, async () => {
     const remoting = new FakeRemoting()
@@ -339,8 +319,13 @@ for (const isRefused of [false, true]) {
   })
 }
 
-it('a thousand queues with a send each take no large buffers', async () => {
+it('a thousand queues with a few sends take no large buffers, even after larger lists', async () => {
   const { remoting, producer, hold } = await warmProducer({}, { a: 1_000 })
+  const large = { topic: 'T', body: Buffer.alloc(3_000) }
+  for (const mq of await producer.fetchPublishMessageQueues('T')) {
+    await Promise.all(Array.from({ length: 8 }, () => producer.send(large, mq)))
+  }
+  remoting.sends.length = 0
   hold()
   const before = process.memoryUsage().arrayBuffers
   const sends = Array.from({ length: 2_000 }, () => producer.send({ topic: 'T', body: 'small' }))
@@ -349,5 +334,76 @@ it('a thousand queues with a send each take no large buffers', async () => {
   assert.deepEqual([remoting.sends.length, grownBytes < 8 << 20], [1_000, true], `${grownBytes} bytes`)
   for (const send of remoting.sends) stored(send)
   await Promise.all(sends)
+  await producer.shutdown()
+})
+
+describe('the sends of a key need no round trip each', () => {
+  const BODIES = Array.from({ length: 10 }, (_, index) => `${index}`)
+
+  it('if they come from several streams, lists and single sends', async () => {
+    const { remoting, producer, hold, requests } = await warmProducer()
+    hold()
+    const streams = [producer.asWritable(), producer.asWritable()]
+    const sends: Promise<unknown>[] = [producer.send(keyed('first'))]
+    for (const [index, body] of BODIES.entries()) {
+      await settle()
+      if (index % 4 < 2) streams[index % 4]!.write(keyed(body))
+      else sends.push(index % 4 === 2 ? producer.send(keyed(body)) : producer.sendBatch([keyed(body)]))
+    }
+    await settle()
+    remoting.onSend = send => stored(send)
+    stored(remoting.sends[0]!)
+    await Promise.all([...sends, ...streams.map(stream => finished(stream.end()))])
+    assert.deepEqual(await requests(), [['first'], BODIES])
+    await producer.shutdown()
+  })
+
+  it('after their list was refused once', async () => {
+    const { remoting, producer, requests } = await warmProducer()
+    remoting.onSend = send => (send === remoting.sends[0] ? refused(send, 14, 'not now') : stored(send))
+    await Promise.all(BODIES.map(body => producer.send(keyed(body))))
+    assert.deepEqual(await requests(), [BODIES, ['0'], BODIES.slice(1)])
+    await producer.shutdown()
+  })
+})
+
+it('a one-way send with a key is repeated with the bytes that it had when it resolved', async () => {
+  const { remoting, producer, hold, requests } = await warmProducer()
+  hold()
+  const body = Buffer.from('own')
+  await producer.sendOneway({ ...keyed(''), body })
+  body.fill('X')
+  remoting.onSend = send => stored(send)
+  refused(remoting.sends[0]!, ResponseCode.GO_AWAY, '')
+  assert.deepEqual(await requests(), [['own'], ['own']])
+  await producer.shutdown()
+})
+
+it('a shutdown waits one timeout for a silent broker, and not one for each list of one-way sends', async t => {
+  mockTimers(t)
+  const { remoting, producer, hold } = await warmProducer({ batchMaxMessages: 2, onError: () => undefined })
+  hold()
+  const sends = Promise.allSettled(Array.from({ length: 10 }, () => producer.sendOneway(keyed('a'))))
+  await settle()
+  const ended = producer.shutdown()
+  await settle()
+  t.mock.timers.tick(3_000)
+  remoting.sends[0]!.pending.onFailed(new TimeoutError('no response', 3_000))
+  await settle()
+  assert.equal(remoting.sends.length, 1)
+  await Promise.all([sends, ended])
+})
+
+it('a request that times out a millisecond before its send is not repeated', async t => {
+  mockTimers(t)
+  const { remoting, producer, hold } = await warmProducer()
+  hold()
+  const failed = assert.rejects(producer.send(keyed('1'), 100), { name: 'SendError' })
+  await settle()
+  t.mock.timers.tick(99)
+  remoting.sends[0]!.pending.onFailed(new TimeoutError('no response', 100))
+  await settle()
+  assert.equal(remoting.sends.length, 1)
+  await failed
   await producer.shutdown()
 })

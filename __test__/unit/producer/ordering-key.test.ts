@@ -53,7 +53,7 @@ function queueIds(results: readonly SendResult[]): number[] {
 describe('an ordering key', () => {
   it('sends messages to the queue that Java chooses for it, in every form of send', async () => {
     const { remoting, producer } = await setUp()
-    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
     const expected = KEYS.map(queueIdOf)
     assert.ok(new Set(expected).size > 1)
     for (const message of keyed(KEYS)) await producer.send(message)

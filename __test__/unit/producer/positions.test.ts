@@ -31,7 +31,7 @@ function refuse({ pending }: FakeSend): void {
 async function setUp(options: Partial<ProducerOptions> = {}) {
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 4 }, 'shop%T': { a: 4 }, Cold: { a: 4 } })
-  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
   remoting.onSend = store
   const all = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', topics: ['T'], sendMsgTimeout: 60_000, ...options }
   const producer = new Producer(all, registryOf(remoting))

@@ -11,6 +11,7 @@ import { repositoryRoot } from '../../support/repository.js'
 const USUAL: Situation = {
   kind: 'temporary',
   mayDuplicate: false,
+  mayReorder: false,
   needsPause: false,
   leftMs: 3_000,
   retries: 2,
@@ -27,6 +28,7 @@ const SITUATIONS: Record<string, Partial<Situation>[]> = {
     { leftMs: 0 },
     { isUnobserved: true, kind: 'unreachable' }
   ],
+  'A retry would be stored behind a later message with the same key': [{ mayReorder: true }],
   "The broker has refused the message because of a quota's rate limit": [],
   "The refusal is permanent, or the send's fixed queue no longer exists": [
     { kind: 'permanent' },

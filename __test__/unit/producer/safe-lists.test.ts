@@ -166,7 +166,9 @@ describe('a server that refuses every list', () => {
         t.mock.timers.tick(pauseMs)
         counts.push(await listsOfBurst())
       }
-      assert.deepEqual(counts, [1, 0, 1, 0, 1])
+      // Sends with a key try a second list, unless the first may be stored.
+      const lists = code === 1 ? 1 : 2
+      assert.deepEqual(counts, [lists, 0, lists, 0, lists])
       await producer.shutdown()
     })
   }

@@ -229,23 +229,19 @@ describe('a oneway message', () => {
 
 describe('a stream with ordering keys, on a broker that checks no order,', () => {
   for (const autoBatch of [false, true]) {
-    it(`repeats its refused ${autoBatch ? 'batch' : 'send'} before the next of that key leaves`, async () => {
+    it(`repeats its refused ${autoBatch ? 'batches' : 'sends'} in a series of their own`, async () => {
       const { remoting, producer } = await setUp({ autoBatch })
+      const store = remoting.onSend
       remoting.onSend = () => undefined
-      const stream = producer.asWritable({ topic: 'T' })
-      stream.write({ body: 'first', orderingKey: 'k' })
-      await until('it is sent', () => remoting.sends.length === 1)
-      stream.end({ body: 'later', orderingKey: 'k' })
-      await settle()
-      remoting.onSend = ({ pending, fields }) => {
-        const ids = `${fields.body}`.match(/first|later/g)!.map(() => 'ID')
-        pending.onSent(0, 0, 0, 0, ids.join(), true, undefined)
-      }
+      const streams = [producer.asWritable({ topic: 'T' }), producer.asWritable({ topic: 'T' })]
+      for (const [index, stream] of streams.entries()) stream.end({ body: 'keyed', orderingKey: `k${index}` })
+      await until('both are sent', () => remoting.sends.length === 2)
+      remoting.onSend = store
       const refusal = { code: 2, remark: '[QUOTA sendBytesPerSecond]', extFields: {}, body: Buffer.alloc(0) }
-      remoting.sends[0]!.pending.onResponse(refusal as never)
-      await finished(stream)
-      const bodies = remoting.sends.flatMap(({ fields }) => `${fields.body}`.match(/first|later/g))
-      assert.deepEqual(bodies, ['first', 'first', 'later'])
+      for (const { pending } of remoting.sends.slice()) pending.onResponse(refusal as never)
+      await Promise.all(streams.map(stream => finished(stream)))
+      const series = remoting.sends.map(({ fields }) => fields.series)
+      assert.equal(new Set(series.filter(each => each! > 0)).size, 4, `${series}`)
       await producer.shutdown()
     })
   }

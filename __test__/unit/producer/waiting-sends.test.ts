@@ -81,7 +81,7 @@ describe('a send that finds no broker', () => {
   it('keeps its place among those with its ordering key, whichever fails first or comes later', async () => {
     const outage = new Outage()
     const { remoting } = outage
-    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
     const producer = await outage.start({ topics: ['One'] })
     await settle()
     const send = (body: string) => producer.send({ topic: 'One', orderingKey: 'k', body })

@@ -110,18 +110,20 @@ export abstract class Batch implements AbortListener {
     const traits = positions.get(position, Column.Traits) | 0
     const bodyBytes = positions.get(position, Column.BodyBytes) | 0
     const mayRetry = result.sendStatus !== SendStatus.SEND_OK && sender.settings.retryAnotherBrokerWhenNotStoreOK
-    if (mayRetry || (traits & Trait.IsSend) !== 0)
+    const queue = bindingOf(traits) === 'none' ? undefined : sender.sendQueues.of(positions.queues[position]!)
+    // Only a `Send` knows its key, with which it may have overtaken a failed one.
+    const mayBeAhead = queue?.cause !== undefined
+    if (mayRetry || mayBeAhead || (traits & Trait.IsSend) !== 0)
       return this.takeOut(position).onStored(result, wireBytes || bodyBytes)
     const waiter = positions.recipients[position] as Waiter
     const plan = positions.plans[position]
-    const mq = positions.queues[position]!
     if ((traits & Trait.HasDeduplicationId) !== 0) noteChecked(result)
     sender.faults?.updateFaultItem(this.batcher.header.brokerName, this.spentMs(position), false, true)
     // Before any code of the application runs, which could abort it.
     this.endPosition(position)
     plan?.trace?.stored(result, wireBytes || bodyBytes)
     plan?.observer?.ended(undefined, result)
-    if (bindingOf(traits) !== 'none') sender.sendQueues.of(mq).attemptEnded(true)
+    queue?.attemptEnded(true)
     sender.ended(bodyBytes, chargeOf(traits))
     fulfil(waiter, result)
   }

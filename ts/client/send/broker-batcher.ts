@@ -62,7 +62,7 @@ export class BrokerBatcher {
 
   /** Whether it has no batch, open or in flight, and holds no memory for one. */
   get isIdle(): boolean {
-    return this.inFlight === 0 && this.#open === undefined && this.lists.isEmpty && this.#slabs.isEmpty
+    return this.inFlight === 0 && this.#open === undefined && this.lists.unfinished === 0 && this.#slabs.isEmpty
   }
 
   /**
@@ -75,9 +75,7 @@ export class BrokerBatcher {
 
   /** Whether {@link write} would put an attempt into a list. */
   isListed(content: SendContent): boolean {
-    const { sharesFrames, mayReorder } = this.master
-    const gains = !sharesFrames || (mayReorder && turnKeysOf(content) !== undefined)
-    return gains && mayBeListed(content) && this.listSupport.takes(content)
+    return !this.master.sharesFrames && mayBeListed(content) && this.listSupport.takes(content)
   }
 
   /** Writes an attempt into an open batch, or into a new one if none has room and the same terms. */
@@ -89,7 +87,7 @@ export class BrokerBatcher {
     const { features } = this.#master
     const { sequence } = place.queue
     this.listSupport.noteSingle(content.topic)
-    batch.write(attempt, topic, place.mayMove ? 0 : sequence.next(features))
+    batch.write(attempt, topic, place.mayMove ? 0 : sequence.next(features, attempt.plan.bulk !== undefined))
     if (!place.mayMove) sequence.advance()
     this.#submitIfFull(batch)
   }

@@ -90,6 +90,15 @@ export class FailedAttempts {
     return wouldRefuse ? 'permanent' : this.#last.kind
   }
 
+  /**
+   * Whether the last attempt was stored before any later send that was acknowledged, so that a retry only finds its
+   * message. Our broker serves a connection in order and refuses at once, so that holds if the response is late.
+   */
+  get precedesLaterSends(): boolean {
+    const { outcome, error } = this.#last
+    return outcome === 'stored' || (outcome === 'unknown' && error instanceof TimeoutError)
+  }
+
   get #all(): FailedAttempt[] {
     return [...this.#earlier, this.#last]
   }

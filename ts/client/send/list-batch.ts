@@ -23,6 +23,8 @@ import type { Sender } from './sender.js'
 
 /** A send may time out so much late, which saves most lists a timer. */
 const SLACK_MS = 10
+/** So many lists of a broker start at the size of their queue's last one. Further ones start small, and grow. */
+const MAX_PRESIZED_LISTS = 48
 
 /**
  * Which order the sends of a list keep with those of other lists.
@@ -41,7 +43,6 @@ export type ListOrder = 'none' | 'queue' | 'keys'
  */
 export class ListBatch extends Batch implements TurnHolder {
   readonly queue: SendQueue
-  readonly bulk: Bulk | undefined
   /** Set with the order `keys`. */
   readonly turn: Turn | undefined
   /** Whether further sends may be added. */
@@ -60,12 +61,12 @@ export class ListBatch extends Batch implements TurnHolder {
   #sinceMs: number | undefined = undefined
   /** The positions that its request has, once it has left. */
   #sent: readonly number[] | undefined = undefined
-  /** When the connection gives its request up. */
+  /** When the connection gives its request up, if that is certain. */
   #requestEndsMs = Infinity
   #withdraw: (() => void) | undefined = undefined
   #isWithdrawn = false
-  /** What its bulk counts for it while it is blocked. */
-  #unsentBytes = 0
+  /** The bulks of its sends, with the bytes that each counts for it while it is blocked. */
+  #bulks: Map<Bulk, number> | undefined = undefined
 
   /** @param mq may differ from the queue of the first attempt, if the order is `none` */
   constructor(
@@ -77,16 +78,16 @@ export class ListBatch extends Batch implements TurnHolder {
     maxBytes: number
   ) {
     super(sender, batcher)
-    const { content, plan } = first
+    const { content } = first
     const { addedProperties, separatesKeys } = batcher.listSupport.rules()
     const isJavaBatch = sender.lists!.isAutoBatch && content.sysFlag === 0
     const isLabelled = isJavaBatch && sender.table.get(content.topic)?.splitsBatches !== true
     this.queue = sender.sendQueues.of(mq)
-    this.bulk = plan.bulk
     this.turn = order === 'keys' ? new Turn(this) : undefined
     this.limitMs = limitOf(first)
     this.#header = new ListHeader(content, isJavaBatch, isLabelled, separatesKeys)
-    this.#bytes = new ListBytes(sender.table.wireTopic(mq.topic), addedProperties, this.queue.lastListBytes)
+    const expectedBytes = ++batcher.lists.unfinished > MAX_PRESIZED_LISTS ? 0 : this.queue.lastListBytes
+    this.#bytes = new ListBytes(sender.table.wireTopic(mq.topic), addedProperties, expectedBytes)
     this.#maxBytes = maxBytes
     this.#clock = new ListClock(sender.retryTimer)
   }
@@ -96,6 +97,11 @@ export class ListBatch extends Batch implements TurnHolder {
     return this.#bytes.end - this.#bytes.start
   }
 
+  /** Whether it has a bulk send, so that its request has an idle timeout. */
+  get hasBulk(): boolean {
+    return this.#bulks !== undefined
+  }
+
   /** Whether it is sent as the one message that it has. A topic with queues of type BatchCQ needs Java's batches. */
   get isSingle(): boolean {
     return this.#sent!.length === 1 && !this.#header.isJavaBatch && !this.sender.instance.remoting.hasHooks
@@ -103,13 +109,14 @@ export class ListBatch extends Batch implements TurnHolder {
 
   /** A key must not go on behind a failed send of its bulk, and a master that has moved must not get it. */
   get mayGo(): boolean {
-    return this.bulk?.failure === undefined && this.batcher.master.address === this.address
+    const isStopped = [...(this.#bulks?.keys() ?? [])].some(({ failure }) => failure !== undefined)
+    return !isStopped && this.batcher.master.address === this.address
   }
 
   /** Adds an attempt. Returns false if that does not fit the others, or finds no room. */
   add(attempt: Attempt, address: string): boolean {
     const { content, plan } = attempt
-    if (!this.isFilling || address !== this.address || plan.bulk !== this.bulk) return false
+    if (!this.isFilling || address !== this.address) return false
     if (limitOf(attempt) !== this.limitMs || (this.count > 0 && !this.#header.fits(content))) return false
     const bytes = this.#bytes
     const start = bytes.end
@@ -117,6 +124,7 @@ export class ListBatch extends Batch implements TurnHolder {
     if (this.count > 0 && end - bytes.start > this.#maxBytes) return (this.isFilling = false)
     bytes.end = end
     this.#header.add(content)
+    if (plan.bulk !== undefined && !(this.#bulks ??= new Map()).has(plan.bulk)) this.#bulks.set(plan.bulk, 0)
     const position = this.addPosition(attempt, this.mq, start)
     this.positions.set(position, Column.SinceMs, this.#sinceMs === undefined ? -1 : this.#clock.nowMs)
     if (attempt.requestMs < this.shortestMs) this.shortestMs = attempt.requestMs
@@ -141,6 +149,11 @@ export class ListBatch extends Batch implements TurnHolder {
   go(): void {
     this.#unblock()
     this.batcher.lists.unblocked(this)
+    if (!this.sender.isClosing) return
+    for (const position of this.openPositions()) {
+      const isOneway = this.isOpen(position) && this.#sent === undefined && this.positions.has(position, Trait.IsOneway)
+      if (isOneway && this.sendAt(position).hasReached('shutdown')) this.#takeUnsent(position).expire()
+    }
   }
 
   recall(): void {
@@ -197,7 +210,7 @@ export class ListBatch extends Batch implements TurnHolder {
 
   /** The field `series` of its request. */
   takeNumber(): number {
-    return this.order === 'none' ? 0 : this.queue.sequence.take(this.batcher.master.features)
+    return this.order === 'none' ? 0 : this.queue.sequence.take(this.batcher.master.features, this.hasBulk)
   }
 
   /**
@@ -207,7 +220,7 @@ export class ListBatch extends Batch implements TurnHolder {
    */
   left(requestMs: number, withdraw: () => void): void {
     this.#withdraw = withdraw
-    this.#requestEndsMs = this.#clock.nowMs + requestMs
+    if (!this.hasBulk) this.#requestEndsMs = this.#clock.nowMs + requestMs
     for (const position of this.#sent!) {
       if (this.isOpen(position) && this.positions.has(position, Trait.IsSend)) this.sendAt(position).onLeft()
     }
@@ -253,6 +266,7 @@ export class ListBatch extends Batch implements TurnHolder {
   finish(): void {
     this.#clock.stop()
     this.#bytes.release()
+    this.batcher.lists.unfinished--
     this.release()
     if (this.turn !== undefined) this.queue.turns.end(this.turn)
   }
@@ -327,27 +341,30 @@ export class ListBatch extends Batch implements TurnHolder {
 
   /** Whether its time begins only when the list leaves. */
   #isPatient(position: number): boolean {
-    return this.bulk !== undefined || this.positions.has(position, Trait.IsOneway)
+    return this.positions.plans[position]?.bulk !== undefined || this.positions.has(position, Trait.IsOneway)
   }
 
   #waitsForKey(position: number): void {
     if (!this.#isPatient(position)) return this.#clock.alarm(this.#dueMs(position), this)
+    const bulk = this.positions.plans[position]?.bulk
+    if (bulk === undefined) return
     // The stream's source waits once too much of it has not left.
     const bytes = this.positions.get(position, Column.BodyBytes) + MESSAGE_OVERHEAD_BYTES
-    if (this.#unsentBytes > 0) this.bulk?.countUnsent(-1, 0)
-    this.bulk?.countUnsent(1, bytes)
-    this.#unsentBytes += bytes
+    const unsentBytes = this.#bulks!.get(bulk)!
+    if (unsentBytes > 0) bulk.countUnsent(-1, 0)
+    bulk.countUnsent(1, bytes)
+    this.#bulks!.set(bulk, unsentBytes + bytes)
   }
 
   #unblock(): void {
+    if (!this.isBlocked) return
     this.isBlocked = false
-    if (this.#unsentBytes > 0) this.bulk?.countUnsent(-1, this.#unsentBytes)
-    this.#unsentBytes = 0
+    for (const [bulk, bytes] of this.#bulks ?? []) if (bytes > 0) bulk.countUnsent(-1, bytes)
   }
 
   /** When a send times out, unless the connection sees to that, which times only a whole request. */
   #ownDueMs(position: number): number {
-    if (this.#sent === undefined && this.#isPatient(position)) return Infinity
+    if ((this.#sent === undefined || this.hasBulk) && this.#isPatient(position)) return Infinity
     const dueMs = this.#dueMs(position)
     return dueMs < this.#requestEndsMs - SLACK_MS ? dueMs : Infinity
   }

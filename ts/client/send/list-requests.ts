@@ -31,7 +31,7 @@ export class ListRequests implements RequestWaiter {
   #outcome: TransferOutcome = 'lost'
 
   constructor(sender: Sender, batcher: BrokerBatcher, first: ListBatch) {
-    this.hasIdleTimeout = first.bulk !== undefined
+    this.hasIdleTimeout = first.hasBulk
     this.#sender = sender
     this.#batcher = batcher
     this.#address = first.address
@@ -44,12 +44,11 @@ export class ListRequests implements RequestWaiter {
   }
 
   /** Whether a further list may share the write. */
-  takes({ address, limitMs, bulk, bytes }: ListBatch, requestMs: number): boolean {
+  takes({ address, limitMs, hasBulk, bytes }: ListBatch, requestMs: number): boolean {
     if (Math.max(bytes, this.#lists[0]!.bytes) >= OWN_WRITE_BYTES || this.#bytes >= MAX_SHARED_WRITE_BYTES) return false
-    if (address !== this.#address || limitMs !== this.#limitMs || (bulk !== undefined) !== this.hasIdleTimeout)
-      return false
+    if (address !== this.#address || limitMs !== this.#limitMs || hasBulk !== this.hasIdleTimeout) return false
     // The connection has one timeout for all. A list can end a send that has less time, but cannot retry it.
-    return requestMs === this.#requestMs || (limitMs === undefined && bulk === undefined)
+    return requestMs === this.#requestMs || (limitMs === undefined && !hasBulk)
   }
 
   /** @param list one that is closed */

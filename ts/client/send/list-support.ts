@@ -219,7 +219,7 @@ export class ListSupport {
 
   /** Whether it is known that the broker needs no automatic lists, or must not get any. */
   #getsNoLists(features: Features | undefined): boolean {
-    return features !== undefined && (features.checksOrder || !this.allows(features))
+    return features !== undefined && (features.isOwn === true || !this.allows(features))
   }
 
   #noteProperties({ regionId, traceOn }: SendResult): void {
@@ -253,13 +253,11 @@ export class ListSupport {
   #knowsEnough(content: SendContent): boolean {
     const features = this.#features
     if (features === undefined || this.#getsNoLists(features)) return false
-    if (features.isOwn === true) return true
     return this.#stored !== undefined && (!isKeyless(content) || this.#takesKeyless.has(content.topic))
   }
 
   #endIfKnown(burst: FirstBurst): void {
     const features = this.#sender.instance.features.latest(burst.address)
-    if (this.#getsNoLists(features) || features?.isOwn === true || (features !== undefined && burst.hasStored))
-      burst.end()
+    if (this.#getsNoLists(features) || (features !== undefined && burst.hasStored)) burst.end()
   }
 }

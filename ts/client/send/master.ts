@@ -13,8 +13,10 @@ export class Master {
   readonly window: Window
   /** Whether the entries of a batch leave in one frame. */
   readonly sharesFrames: boolean
-  /** Whether it may store the requests of a connection in any order, or store one behind a failed one. */
+  /** Whether it may store the requests of a connection in any order. */
   readonly mayReorder: boolean
+  /** Whether it stores them in order, but also behind one that it has refused, as ours does before 0.7.0. */
+  readonly mayLeaveGaps: boolean
   readonly #instance: ClientInstance
   readonly #version: number
 
@@ -25,7 +27,8 @@ export class Master {
     this.latest = instance.features.latest(address ?? '')
     this.window = address === undefined ? new Window() : instance.windows.of(address)
     this.sharesFrames = this.features?.takesSharedFrames === true && !instance.remoting.hasHooks
-    this.mayReorder = this.latest?.checksOrder !== true
+    this.mayReorder = this.latest?.isOwn !== true
+    this.mayLeaveGaps = !this.mayReorder && this.latest?.checksOrder === false
     this.#instance = instance
     this.#version = versionOf(instance)
   }

@@ -17,6 +17,8 @@ const LINGER_FROM_IN_FLIGHT = 4
 
 /** Sorts the sends to one broker into lists, and lets those leave when they are full or the tick ends. */
 export class OpenLists {
+  /** How many lists are open, wait or are in flight. */
+  unfinished = 0
   readonly #sender: Sender
   readonly #batcher: BrokerBatcher
   /** Those that leave next, in that order. A list that waits for its keys joins them when its turn has come. */
@@ -53,7 +55,7 @@ export class OpenLists {
     if (list.isBlocked) return
     // The next list of a key has to wait for this one, so only a whole window keeps the link busy.
     const windowBytes = takesTurn ? window.bytes : window.batchBytes
-    const fillsWindow = (list.bulk !== undefined || window.isBusy) && this.#dueBytes >= windowBytes
+    const fillsWindow = (list.hasBulk || window.isBusy) && this.#dueBytes >= windowBytes
     const cannotLinger = this.#linger !== undefined && attempt.requestMs < 2 * this.#linger.maxMs
     if (fillsWindow || cannotLinger || this.#dueBytes >= MAX_DUE_BYTES) this.submitAll()
   }

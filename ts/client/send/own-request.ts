@@ -39,7 +39,11 @@ export function sendAlone(
   const { address, features, window } = batcher.master
   // The broker checks no number of a one-way send or a reply.
   const sequence = send === undefined || place.mayMove || content.reply ? undefined : queue.sequence
-  const more = { ...unusual, series: sequence?.next(features) || undefined, timeoutMs: send && requestMs }
+  const more = {
+    ...unusual,
+    series: sequence?.next(features, attempt.plan.bulk !== undefined) || undefined,
+    timeoutMs: send && requestMs
+  }
   const request = sendRequest(batcher.header, table.wireQueue(place.mq!), content, more)
   const transfer = window.begin(content.bodyBytes + MESSAGE_OVERHEAD_BYTES)
   const onEnd = (outcome: TransferOutcome): void => window.end(transfer, outcome)

@@ -55,6 +55,8 @@ export interface Situation {
   readonly kind: FailureKind
   /** Whether the message may be stored, and the broker of the next attempt would not recognize that. */
   readonly mayDuplicate: boolean
+  /** Whether the next attempt would be stored behind a later message with its key. */
+  readonly mayReorder: boolean
   /** Whether the broker of the next attempt has failed this send already, and needs time. */
   readonly needsPause: boolean
   readonly leftMs: number
@@ -81,7 +83,7 @@ export type Decision = 'repeat' | 'wait' | 'retry' | 'fail'
 /** What follows a failed attempt. The first line that applies decides. */
 export function decide(send: Situation): Decision {
   const { kind } = send
-  if (send.leftMs <= 0 || send.isUnobserved || kind === 'permanent') return 'fail'
+  if (send.leftMs <= 0 || send.isUnobserved || send.mayReorder || kind === 'permanent') return 'fail'
   if (kind === 'overRate') return send.isPaced || mayOutlastRate(send) ? 'repeat' : 'fail'
   if (kind === 'noQueue' && send.hasQueue) return 'fail'
   if (send.mayDuplicate || kind === 'ofBroker') return send.retriesUsed < send.retries ? 'retry' : 'fail'

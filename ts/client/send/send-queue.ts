@@ -23,6 +23,8 @@ export interface QueuedSend {
   /** Where it would go now, if that is known. */
   readonly address: string | undefined
   readonly turnKeys: SendContent['turnKeys']
+  /** Set once a later send with its key has been stored. Another attempt would put it behind that one. */
+  isOvertaken: boolean
   /**
    * Returns whether the send can be dispatched. Otherwise it fetches what it lacks, and then calls
    * {@link SendQueue.advance}.
@@ -154,6 +156,14 @@ export class SendQueue {
     this.#recall()
     if (wasFlowing) this.#dismissOthers()
     this.advance()
+  }
+
+  /** A broker has stored this send, although earlier ones with its key may have failed and wait here. */
+  noteStoredAhead({ serial, turnKeys }: QueuedSend): void {
+    if ((this.#waiting.first?.serial ?? Infinity) > serial) return
+    for (const earlier of this.#waiting.items) {
+      if (earlier.serial < serial && sharesKey(earlier.turnKeys, turnKeys)) earlier.isOvertaken = true
+    }
   }
 
   /** An attempt that keeps its place is no longer in flight. */

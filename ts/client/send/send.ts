@@ -6,6 +6,7 @@ import {
   ClientStateError,
   ConnectionError,
   ProtocolError,
+  TimeoutError,
   asRocketMQError,
   hasCause,
   isOverRate
@@ -24,7 +25,15 @@ import type { Charge } from './back-pressure.js'
 import type { Attempt } from './batch.js'
 import type { BrokerBatcher } from './broker-batcher.js'
 import { checkRoute, suggestsFailover } from './broker-faults.js'
-import { type SendContent, isKeyless, msgIdOf, turnKeysOf, withCompressed, withoutProperties } from './content.js'
+import {
+  type SendContent,
+  isKeyless,
+  msgIdOf,
+  toKeep,
+  turnKeysOf,
+  withCompressed,
+  withoutProperties
+} from './content.js'
 import { Deadline } from './deadline.js'
 import type { Destination } from './destination.js'
 import { FailedAttempts } from './failed-attempts.js'
@@ -61,6 +70,8 @@ const MAX_BULK_TRANSIT_MS = 40_000
  * broker.
  */
 const MIN_PROBE_MS = 1_000
+/** The connection and the send each count whole milliseconds, so a request may time out so much before its send. */
+const CLOCK_DIFFERENCE_MS = 2
 /** Hosted services limit the messages of each second. */
 const RATE_PERIOD_MS = 1_000
 /** A compressed send is overdue once it has waited for its key for this share of its timeout. */
@@ -87,6 +98,7 @@ type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'held' | 'inFl
  */
 export class Send implements QueuedSend, TurnHolder, AbortListener {
   serial = 0
+  isOvertaken = false
   readonly #sender: Sender
   readonly #plan: SendPlan
   readonly #waiter: Waiter
@@ -126,6 +138,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #isProbe = false
   #gotGoAway = false
   #isOnewayInTurn = false
+  #wasInRefusedList = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   /** Set while the call that made it has not returned. */
@@ -346,6 +359,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** @param wireBytes the size of its body after any compression */
   onStored(result: SendResult, wireBytes: number): void {
+    if (this.#batcher.master.mayLeaveGaps) this.#countedBy?.noteStoredAhead(this)
     if (this.isEnded) return this.#uncount(true)
     const { settings } = this.#sender
     if (this.#goesAlone) this.#refusedIn!.noteStoredAlone()
@@ -400,6 +414,16 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     checkRoute(this.#sender, this.#content.topic, this.address, error)
     if (isOverRate(error) && this.#isPacedBy(error)) this.#quotas.refused(this.#content.topic)
     this.#attemptFailed(error, outcome)
+  }
+
+  /** For a send that has waited for at least a timeout, or for a request of its key. */
+  hasReached(limit: WaitLimit): boolean {
+    // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
+    if (limit === 'stall') return this.#isStalled() && !this.#sendQueue!.hasAttemptInFlight
+    if (limit !== 'shutdown') return limit !== 'none'
+    // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
+    const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
+    return this.#sender.isClosing && this.#needsTurn && silentMs >= this.#deadline.timeoutMs
   }
 
   get #batcher(): BrokerBatcher {
@@ -465,7 +489,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     // A stream that stops waiting for its quota at a shutdown has no time left for it.
     const leftMs = this.#situation.isPaced && !isPaced ? 0 : this.#situation.leftMs
     if (this.#wouldBeCutOff) return true
-    return decide({ ...this.#situation, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
+    const mayReorder = this.isOvertaken && !this.#attempts!.precedesLaterSends
+    return decide({ ...this.#situation, mayReorder, leftMs, isUnobserved: this.#isUnobserved }) === 'fail'
   }
 
   /**
@@ -507,8 +532,11 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
       this.#wasAloneAt = brokerName
     }
     if (list === undefined || this.isEnded || this.#wasAloneAt === brokerName) return this.onFailed(error, outcome)
-    const isLasting = outcome === 'refused' && !error.retryable
-    if (isLasting || this.#refusedIn === undefined) this.#refusedIn = list
+    const isLasting = outcome === 'refused' && (!error.retryable || this.#wasInRefusedList)
+    // Alone, each send of a key costs a round trip, so they first try another list.
+    const triesAnother = outcome === 'refused' && this.#needsTurn && !this.#wasInRefusedList
+    this.#wasInRefusedList = true
+    if (!triesAnother && (isLasting || this.#refusedIn === undefined)) this.#refusedIn = list
     if (isLasting) this.#attemptAgain(this.#place.mq!, error)
     else this.onFailed(error, outcome)
   }
@@ -750,6 +778,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
       if (this.isEnded || this.#isReleased) return
       const { observer, signal } = this.#plan
       this.#isReleased = true
+      // It may still be repeated, and its caller may now change the body.
+      this.#content = toKeep(this.#content, { isBodyBorrowed: true })
       if (signal !== undefined) stopListening(signal, this)
       observer?.ended(undefined, undefined)
       fulfil(this.#waiter, undefined)
@@ -790,12 +820,15 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const isPaced = this.#isPacedBy(attempts.last.error)
     const kind = attempts.kindAt(brokerName)
     const recoversSlowly = isPaced || instance.masters.failsOver(brokerName)
+    const earlyMs = attempts.last.error instanceof TimeoutError ? CLOCK_DIFFERENCE_MS : 0
     return {
       kind,
       mayDuplicate: attempts.mayDuplicateAt(brokerName),
+      // That shows only once the attempts in flight have ended, so the rule is asked again when its turn has come.
+      mayReorder: false,
       needsPause: recoversSlowly ? attempts.hasTried(brokerName) : attempts.needsPauseAt(brokerName),
       // A quota refuses a list by its timeout, as it does a single send.
-      leftMs: (kind === 'overRate' && !isPaced ? this.#deadline : (this.#stall ?? this.#deadline)).leftMs,
+      leftMs: (kind === 'overRate' && !isPaced ? this.#deadline : (this.#stall ?? this.#deadline)).leftMs - earlyMs,
       retries: configuredRetries(settings, this.mode),
       retriesUsed: attempts.retriesUsed,
       isUnobserved: this.#isUnobserved,
@@ -865,20 +898,11 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** A timeout has passed, which is not the limit of every wait. */
   #onWaitOver(): void {
-    if (this.#hasReached(limitOf(this.#currentWait() ?? 'earlier', this.mode, this.#plan))) return this.#onTimeout()
+    if (this.hasReached(limitOf(this.#currentWait() ?? 'earlier', this.mode, this.#plan))) return this.#onTimeout()
     this.#deadline.renew()
     this.#watch()
     // The window may have stalled.
     this.#continue()
-  }
-
-  #hasReached(limit: WaitLimit): boolean {
-    // A probe may take long on a slow link, and still succeed. If it fails, the stalled sends end in their turn.
-    if (limit === 'stall') return this.#isStalled() && !this.#sendQueue!.hasAttemptInFlight
-    if (limit !== 'shutdown') return limit !== 'none'
-    // Behind a broker that hangs, each turn of a key would delay the shutdown by a timeout.
-    const silentMs = timers.now() - (this.#admission.window?.servedAtMs ?? 0)
-    return this.#sender.isClosing && this.#needsTurn && silentMs >= this.#deadline.timeoutMs
   }
 
   #onTimeout(): void {

@@ -24,7 +24,7 @@ import type { SendPlan } from './types.js'
  *   to its queue still hold it, it fails at its timeout.
  * - `stall`: it has no deadline. It fails once its broker or name server has been unavailable for five timeouts, with
  *   nothing stored in its queue (`Stall`). A quota that only slows it never ends it.
- * - `shutdown`: it has no deadline. During a shutdown, one that waits alone for the turn of its key fails once its
+ * - `shutdown`: it has no deadline. During a shutdown, one that waits for the turn of its key fails once its
  *   broker has been silent for a timeout.
  * - `none`: the wait has no limit, or this kind of send does not have it.
  *
