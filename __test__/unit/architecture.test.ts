@@ -26,7 +26,6 @@ const EVERYWHERE = new Set([
   'options',
   'diagnostics',
   'abort-listeners',
-  'abortable',
   'heap',
   'home-directory',
   'timers',

@@ -1,4 +1,4 @@
-import { abortable } from '../abortable.js'
+import { abortable } from '../abort-listeners.js'
 import type { ClientInstance } from '../client/client-instance.js'
 import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'

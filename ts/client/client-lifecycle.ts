@@ -1,6 +1,5 @@
-import { checkedSignal } from '../abort-listeners.js'
+import { checkedSignal, abortable } from '../abort-listeners.js'
 import { ClientStateError } from '../errors.js'
-import { abortable } from '../abortable.js'
 import type { ClientInstance, ClientGroup } from './client-instance.js'
 import type { StatusOptions } from './client-status.js'
 import { ClientStatus } from './client-status.js'

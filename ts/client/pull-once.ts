@@ -1,5 +1,5 @@
 import type { InvokeOptions, PullRequest, PulledBatch } from '../remoting/types.js'
-import { abortable } from '../abortable.js'
+import { abortable } from '../abort-listeners.js'
 import type { Remoting } from './remoting.js'
 
 /** One pull as a promise. @throws the errors of `RemotingClient.pull`, and AbortedError */

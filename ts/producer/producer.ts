@@ -4,7 +4,7 @@ import { AbortedError, InvalidArgumentError, TimeoutError, asRocketMQError, quot
 import type { ClientEvent } from '../diagnostics.js'
 import { readOptions } from '../options.js'
 import { ONEWAY_LOSS } from '../client/outages.js'
-import { abortable } from '../abortable.js'
+import { abortable } from '../abort-listeners.js'
 import type { ClientInstance } from '../client/client-instance.js'
 import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'

@@ -102,6 +102,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   /**
    * @param serializer the producer's serializer, if it has one
    * @throws ConfigError if an option is unknown or invalid
+   * @internal
    */
   constructor(
     send: SendChunk,

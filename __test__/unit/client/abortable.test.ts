@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { describe, it } from 'node:test'
-import { abortable } from '../../../ts/abortable.js'
+import { abortable } from '../../../ts/abort-listeners.js'
 import { AbortedError } from '../../../ts/errors.js'
 
 describe('abortable', () => {

@@ -1,4 +1,4 @@
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { counted } from '../../format.js'
 import type { MessageExt } from '../../message/message-ext.js'

@@ -1,4 +1,4 @@
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import {
   ConnectionError,
   InvalidArgumentError,

@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { checkedSignal } from '../../abort-listeners.js'
-import { abortable } from '../../abortable.js'
+import { checkedSignal, abortable } from '../../abort-listeners.js'
 import { Bulk } from '../../client/send/bulk.js'
 import { findMessage } from '../../client/stored-messages.js'
 import { checkSendTopic } from '../../client/validators.js'

@@ -1,8 +1,18 @@
 import type { ClientInstance } from '../client-instance.js'
-import type { SendAttempt } from '../../errors.js'
-import { NotSupportedError, SendError, TimeoutError, doctorHint, hasCause } from '../../errors.js'
+import {
+  type SendAttempt,
+  NotSupportedError,
+  SendError,
+  TimeoutError,
+  doctorHint,
+  hasCause,
+  type RocketMQError
+} from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import { type SendContent, isLiteHalf } from './content.js'
+import type { Destination } from './destination.js'
+import type { SendPlan } from './types.js'
 
 /** Apache's remark about a delay that is too long goes on about recalls, which a send never is. */
 const ABOUT_RECALLS = '; or if set del msg, the delay time should be bigger than the current time'
@@ -116,4 +126,30 @@ export function noLiteTransactionsError(brokerName: string, topic: string): NotS
     `broker ${brokerName} would deliver a transactional message to a lite topic of ${topic} before its commit, as Apache's does; ` +
       "send it after your transaction, or use this package's broker"
   )
+}
+
+/** Why a broker must not get a send. */
+export interface Objection {
+  readonly error: RocketMQError
+  /** False if another broker of its topic might take it. */
+  readonly isFinal: boolean
+}
+
+/** For a send that has waited for its broker's features, if it depends on them. */
+export function objectionOf(content: SendContent, { bulk }: SendPlan, place: Destination): Objection | undefined {
+  const { topic, timer, batch, deduplicationIds, liteTopic } = content
+  if (!timer && !batch && deduplicationIds === undefined && liteTopic === undefined) return undefined
+  const { brokerName, batcher } = place
+  const { features } = batcher.master
+  // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
+  if (isLiteHalf(content) && features?.isOwn !== true) {
+    return { error: noLiteTransactionsError(brokerName, topic), isFinal: true }
+  }
+  if (features === undefined) return undefined
+  if (timer && !features.hasTimers) return { error: noTimersError(brokerName, topic), isFinal: false }
+  if (batch && bulk !== undefined && !batcher.listSupport.allows(features, bulk)) {
+    return { error: new UnsafeListError(brokerName, topic), isFinal: false }
+  }
+  if (deduplicationIds === undefined || !features.brokerIgnoresUnknown) return undefined
+  return { error: noDeduplicationError(brokerName, topic), isFinal: true }
 }

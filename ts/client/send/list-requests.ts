@@ -5,7 +5,7 @@ import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from
 import { SOON } from '../../timers.js'
 import type { BrokerBatcher } from './broker-batcher.js'
 import type { ListBatch } from './list-batch.js'
-import { giveBack, takeBuffer } from './list-bytes.js'
+import { giveBack, takeBuffer } from './list-encoding.js'
 import { outcomeOf } from './response.js'
 import type { Sender } from './sender.js'
 import type { Transfer, TransferOutcome, Window } from './window.js'

@@ -11,7 +11,6 @@ import { type SendContent, isKeyless, turnKeysOf } from './content.js'
 import { UnsafeListError, lossyListsError } from './failure.js'
 import { FirstBurst } from './first-burst.js'
 import type { Gate } from './gate.js'
-import { RefusedList } from './refused-list.js'
 import type { SendResult } from './result.js'
 import type { Sender } from './sender.js'
 
@@ -259,5 +258,27 @@ export class ListSupport {
   #endIfKnown(burst: FirstBurst): void {
     const features = this.#sender.instance.features.latest(burst.address)
     if (this.#getsNoLists(features) || (features !== undefined && burst.hasStored)) burst.end()
+  }
+}
+
+/**
+ * An automatic list that a broker has refused. Each of its messages gets one attempt by itself at that broker. If all
+ * of those are stored, the broker has objected to the list and not to a message, as hosted services do.
+ */
+export class RefusedList {
+  #unstored: number
+  readonly #onAllStored: () => void
+
+  constructor(
+    readonly brokerName: string,
+    messages: number,
+    onAllStored: () => void
+  ) {
+    this.#unstored = messages
+    this.#onAllStored = onAllStored
+  }
+
+  noteStoredAlone(): void {
+    if (--this.#unstored === 0) this.#onAllStored()
   }
 }

@@ -1,7 +1,7 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { SendContent } from './content.js'
 import type { Send } from './send.js'
-import { Spares } from './spares.js'
+import { Spares } from './slab.js'
 import type { SendPlan } from './types.js'
 import type { Waiter } from './waiter.js'
 

@@ -12,7 +12,7 @@ import type { Bulk } from './bulk.js'
 import { type SendContent, toKeep, turnKeysOf } from './content.js'
 import { Destination } from './destination.js'
 import { DroppedOneways } from './dropped-oneways.js'
-import { objectionOf } from './objections.js'
+import { objectionOf } from './failure.js'
 import { needsOwnRequest } from './own-request.js'
 import type { PublishTable } from './publish-table.js'
 import { QueueTypes } from './queue-types.js'
@@ -179,7 +179,8 @@ export class Sender {
 
   /** Its connections are closed, which ends every request. Under test, nothing may be left of any send. */
   checkClosed(): void {
-    if (!invariants.isStrict) return
+    // After a start that has failed, the next one shares its back-pressure.
+    if (!invariants.isStrict || this.#serial === 0) return
     timers.setImmediate(() => {
       // A shutdown that was aborted leaves sends that wait for compression or for their timeout.
       if (this.#unfinished > 0) return

@@ -1,9 +1,26 @@
 import { EntryBuffer } from '../../remoting/send-entries.js'
-import { Spares } from './spares.js'
 
 const SLAB_BYTES = 512 * 1024
 /** A slab of which less than this part is still needed is not worth its memory. */
 const SPARSE_BELOW = 1 / 4
+
+/**
+ * Large buffers that wait to be used again. A busy producer needs as many as it has in flight, and new ones cost it
+ * page faults and garbage collections. They are held weakly, so that an idle process gets the memory back.
+ */
+export class Spares<T> {
+  #list = new WeakRef<T[]>([])
+
+  take(): T | undefined {
+    return this.#list.deref()?.pop()
+  }
+
+  add(spare: T): void {
+    const list = this.#list.deref()
+    if (list === undefined) this.#list = new WeakRef([spare])
+    else list.push(spare)
+  }
+}
 
 /** Shared by all producers of this thread. */
 const spares = new Spares<Slab>()

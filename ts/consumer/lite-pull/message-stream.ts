@@ -1,4 +1,4 @@
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { AbortedError, ClientStateError, firstOf } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'

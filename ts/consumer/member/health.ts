@@ -10,7 +10,7 @@ import type { GroupMember } from './group-member.js'
 import type { QueueReader } from '../queues/reader.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { pauseInBackground, timers } from '../../timers.js'
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import { IDLE_MS, failingTopicsOf, hangsOnShared, hasSlowCall, isSuspended, reachedLimit } from './held-up.js'
 import type { SharedQueue } from './popping.js'
 

@@ -1,4 +1,4 @@
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import type { InnerProducer } from '../../client/inner-producer.js'
 import { createUniqueId } from '../../message/message-id.js'
 import { MessageConst, encodeProperty } from '../../message/properties.js'

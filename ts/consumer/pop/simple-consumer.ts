@@ -1,5 +1,4 @@
-import { checkedSignal } from '../../abort-listeners.js'
-import { abortable } from '../../abortable.js'
+import { checkedSignal, abortable } from '../../abort-listeners.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { withoutNamespace } from '../../client/namespace.js'

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import type { HeldMessages } from './arrivals.js'
 import { timers } from '../../timers.js'
 import type { Frame } from './call-stack.js'

@@ -3,7 +3,7 @@
  * holds one pop at each broker for all of them.
  */
 import { randomUUID } from 'node:crypto'
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { retriesUsed } from '../../consumer/config/attempts.js'

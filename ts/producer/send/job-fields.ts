@@ -1,4 +1,4 @@
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import { InvalidArgumentError } from '../../errors.js'
 import { asArgument } from '../../format.js'
 import { MAX_PRIORITY, adviceFor } from '../../message/job-fields.js'

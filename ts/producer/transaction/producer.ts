@@ -1,7 +1,7 @@
 import { warnOfMistake } from '../../diagnostics.js'
 import { ConfigError, InvalidArgumentError, RouteError, shortened, toError } from '../../errors.js'
 import { readOptions } from '../../options.js'
-import { abortable } from '../../abortable.js'
+import { abortable } from '../../abort-listeners.js'
 import type { EndTransactionHeader } from '../../client/broker-api.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
