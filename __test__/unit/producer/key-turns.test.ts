@@ -407,3 +407,20 @@ it('a request that times out a millisecond before its send is not repeated', asy
   await failed
   await producer.shutdown()
 })
+
+it('a list of sends with a priority has no number, because no send queue would restart it after a refusal', async () => {
+  const { remoting, producer } = await newProducer({
+    autoBatch: true,
+    rpcHook: { doBeforeRequest() {}, doAfterResponse() {} }
+  })
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+  remoting.answers.set(RequestCode.GET_TOPIC_CONFIG, () => ({
+    body: Buffer.from('{"attributes":{"message.type":"PRIORITY"}}')
+  }))
+  const send = (body: string) => producer.send({ topic: 'T', body, priority: 0 })
+  await send('first')
+  await Promise.all(['1', '2'].map(send))
+  const list = remoting.sends.at(-1)!
+  assert.deepEqual([bodiesOf(list), list.fields.series ?? 0], [['1', '2'], 0])
+  await producer.shutdown()
+})

@@ -64,6 +64,8 @@ export class ListBatch extends Batch implements TurnHolder {
   #requestEndsMs = Infinity
   #withdraw: (() => void) | undefined = undefined
   #isWithdrawn = false
+  /** Only such sends are counted by their send queue, which has to restart its numbers after a refusal. */
+  #hasTiedSend = false
   /** The bulks of its sends, with the bytes that each counts for it while it is blocked. */
   #bulks: Map<Bulk, number> | undefined = undefined
 
@@ -123,6 +125,7 @@ export class ListBatch extends Batch implements TurnHolder {
     if (this.count > 0 && end - bytes.start > this.#maxBytes) return (this.isFilling = false)
     bytes.end = end
     this.#header.add(content)
+    this.#hasTiedSend ||= !attempt.place.mayMove
     if (plan.bulk !== undefined && !(this.#bulks ??= new Map()).has(plan.bulk)) this.#bulks.set(plan.bulk, 0)
     const position = this.addPosition(attempt, this.mq, start)
     this.positions.set(position, Column.SinceMs, this.#sinceMs === undefined ? -1 : this.#clock.nowMs)
@@ -209,7 +212,7 @@ export class ListBatch extends Batch implements TurnHolder {
 
   /** The field `series` of its request. */
   takeNumber(): number {
-    return this.order === 'none' ? 0 : this.queue.sequence.take(this.batcher.master.features, this.hasBulk)
+    return this.#hasTiedSend ? this.queue.sequence.take(this.batcher.master.features, this.hasBulk) : 0
   }
 
   /**
