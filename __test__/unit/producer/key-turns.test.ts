@@ -409,18 +409,16 @@ it('a request that times out a millisecond before its send is not repeated', asy
 })
 
 it('a list of sends with a priority has no number, because no send queue would restart it after a refusal', async () => {
-  const { remoting, producer } = await newProducer({
-    autoBatch: true,
-    rpcHook: { doBeforeRequest() {}, doAfterResponse() {} }
-  })
-  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+  const { remoting, producer } = await newProducer({ autoBatch: true })
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'false', checksOrder: 'true' } }))
   remoting.answers.set(RequestCode.GET_TOPIC_CONFIG, () => ({
     body: Buffer.from('{"attributes":{"message.type":"PRIORITY"}}')
   }))
   const send = (body: string) => producer.send({ topic: 'T', body, priority: 0 })
   await send('first')
-  await Promise.all(['1', '2'].map(send))
-  const list = remoting.sends.at(-1)!
-  assert.deepEqual([bodiesOf(list), list.fields.series ?? 0], [['1', '2'], 0])
+  await settle()
+  await send('later')
+  const { template, fields } = remoting.sends.at(-1)!
+  assert.deepEqual([template.batch, fields.series ?? 0], [true, 0])
   await producer.shutdown()
 })
