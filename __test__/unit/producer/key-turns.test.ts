@@ -319,6 +319,39 @@ for (const isRefused of [false, true]) {
   })
 }
 
+for (const isRepeating of [false, true]) {
+  it(`on our broker, a one-way send stays behind a send of its key that ${isRepeating ? 'is' : 'will be'} repeated`, async () => {
+    const remoting = new FakeRemoting()
+    remoting.route({ T: { a: 1 } })
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
+    await using producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
+    await producer.start()
+    remoting.onSend = send => stored(send)
+    await producer.send(keyed('0'))
+    remoting.onSend = () => undefined
+    const sends: Promise<unknown>[] = [producer.send(keyed('1'))]
+    await until('it has left', () => remoting.sends.length === 2)
+    if (isRepeating) refused(remoting.sends[1]!, 2, 'busy')
+    sends.push(producer.sendOneway(keyed('2')))
+    await settle()
+    assert.equal(remoting.onewaySends.length, 0)
+    remoting.onSend = send => stored(send)
+    const [, , third] = remoting.sends
+    if (isRepeating) {
+      stored(third!)
+    } else {
+      refused(remoting.sends[1]!, 2, 'busy')
+      const extFields = { cause: 'outOfSequence' }
+      third!.pending.onResponse({ code: 2, version: 0, remark: '', extFields, body: Buffer.alloc(0) })
+    }
+    await Promise.all(sends)
+    await settle()
+    assert.deepEqual(remoting.sends.flatMap(bodiesOf).slice(1), isRepeating ? ['1', '1', '2'] : ['1', '2', '1', '2'])
+    await producer.sendOneway(keyed('3'))
+    assert.equal(remoting.onewaySends.length, 1)
+  })
+}
+
 it('a thousand queues with a few sends take no large buffers, even after larger lists', async () => {
   const { remoting, producer, hold } = await warmProducer({}, { a: 1_000 })
   const large = { topic: 'T', body: Buffer.alloc(3_000) }

@@ -73,6 +73,14 @@ export class BrokerBatcher {
     return keys !== undefined && (this.master.mayReorder || turns.has(keys))
   }
 
+  /**
+   * Whether a one-way send asks for a response to keep the order of its key. Nothing else could end its turn, and
+   * without a number it would be stored before an earlier send that has to be repeated.
+   */
+  acknowledgesOneway(queue: SendQueue, content: SendContent): boolean {
+    return this.takesTurn(queue, content) || (queue.mayRepeat && turnKeysOf(content) !== undefined)
+  }
+
   /** Whether {@link write} would put an attempt into a list. */
   isListed(content: SendContent): boolean {
     return !this.master.sharesFrames && mayBeListed(content) && this.listSupport.takes(content)

@@ -97,6 +97,11 @@ export class SendQueue {
     return this.#inFlight > 0
   }
 
+  /** Whether a send that has left is being repeated, or may still have to be. */
+  get mayRepeat(): boolean {
+    return this.#inFlight > 0 || this.#isRecovering
+  }
+
   /** Whether a new send may leave without entering the send queue. */
   lets(address: string, keepsPlace: boolean): boolean {
     if (this.#isRecovering) return !keepsPlace

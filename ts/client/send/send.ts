@@ -134,7 +134,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #dropsPriority = false
   #isProbe = false
   #gotGoAway = false
-  #isOnewayInTurn = false
+  #isAcknowledgedOneway = false
   #wasInRefusedList = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
@@ -435,14 +435,11 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     return this.turnKeys !== undefined && this.#place.mq !== undefined && this.#batcher.master.mayReorder
   }
 
-  /**
-   * A one-way send that takes a turn asks for a response too, because nothing else could end that turn. That holds even
-   * if its broker then turns out to keep the order.
-   */
+  /** A one-way send that has needed a response keeps it, because its send queue relies on that. */
   get #getsResponse(): boolean {
-    if (this.mode !== 'oneway' || this.#isOnewayInTurn) return true
-    const place = this.#place
-    return (this.#isOnewayInTurn = place.mq !== undefined && place.batcher.takesTurn(place.queue, this.#content))
+    if (this.mode !== 'oneway' || this.#isAcknowledgedOneway) return true
+    if (this.#place.mq === undefined) return false
+    return (this.#isAcknowledgedOneway = this.#batcher.acknowledgesOneway(this.#place.queue, this.#content))
   }
 
   get #hasIdleTimeout(): boolean {
