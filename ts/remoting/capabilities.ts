@@ -45,7 +45,9 @@ export interface Capabilities {
   readonly signsQueryFlag: boolean
   /** Whether it is certain to know the language `NODE_JS` (`remoting/protocol/LanguageCode.java`). */
   readonly knowsNodeJs: boolean
-  /** Whether a broker takes a job back without counting an attempt (`ChangeInvisibleTimeRequestHeader.java#suspend`). */
+  /**
+   * Whether a broker takes a job back without counting an attempt (`ChangeInvisibleTimeRequestHeader.java#suspend`).
+   */
   readonly knowsSuspend: boolean
 }
 

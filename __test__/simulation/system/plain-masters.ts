@@ -13,7 +13,10 @@ const STANDSTILL_MS = 250
 
 export const MASTER_NAMES = ['broker-a', 'broker-b', 'broker-c']
 
-/** The masters that look like Apache's to the clients, the second of them like an old one, and the seed of their delays and refusals. */
+/**
+ * The masters that look like Apache's to the clients, the second of them like an old one, and the seed of their delays
+ * and refusals.
+ */
 export interface ApacheSpec {
   readonly masters: readonly string[]
   readonly seed: number

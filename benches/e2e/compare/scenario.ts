@@ -1,4 +1,4 @@
-/** The headline rows of `real` and the options of a send, for the working tree and for an earlier version. */
+/** The headline rows of `real` and the options of a send, for the working tree and for another commit. */
 import { join } from 'node:path'
 import { repositoryRoot } from '../../../__test__/support/repository.js'
 import { roundsOption, secondsOption, warmupOption } from '../../runner/options.js'

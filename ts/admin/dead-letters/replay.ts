@@ -17,8 +17,8 @@ import { hasResponseCode } from '../requests/requests.js'
 /** Where a dead letter is replayed to. */
 export interface ReplayOptions extends AdminCallOptions {
   /**
-   * Redelivers only to the group that failed, through its retry topic. A running orderly group gets the message after the first
-   * delay level, with its attempts still counted.
+   * Redelivers only to the group that failed, through its retry topic. A running orderly group gets the message after
+   * the first delay level, with its attempts still counted.
    * @default false
    */
   readonly onlyGroup?: boolean
@@ -33,8 +33,8 @@ export interface ReplaySelection {
   /** Replays only these dead letters, without scanning the dead-letter topic. @default every dead letter */
   readonly letters?: readonly MessageExt[]
   /**
-   * Called after each replayed dead letter. Together with `signal` or `filter` it can stop the replay at an exact point, so
-   * the dead letters then go one at a time.
+   * Called after each replayed dead letter. Together with `signal` or `filter` it can stop the replay at an exact
+   * point, so the dead letters then go one at a time.
    */
   readonly onSent?: (letter: MessageExt) => void
   /** Called with the number of dead letters replayed so far. Further ones may already have been sent. */
@@ -63,7 +63,7 @@ export async function replayDeadLetters(
   return new Replay(requests, new ReplayBatches(requests, redelivery, !isSteered(options)), options).run(queues)
 }
 
-/** Whether what the caller hears of one dead letter may decide whether the next is sent. */
+/** Whether what the caller learns about one dead letter may decide whether the next is sent. */
 function isSteered({ onSent, signal, filter }: ReplayOptions & ReplaySelection): boolean {
   return onSent !== undefined && (signal !== undefined || filter !== undefined)
 }

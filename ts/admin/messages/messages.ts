@@ -53,7 +53,10 @@ export interface ReadOptions extends AdminCallOptions {
 export interface DeadLetterOptions extends AdminCallOptions {
   /** Includes those that were replayed. @default false */
   readonly all?: boolean
-  /** Reads only this many of the newest in each dead-letter queue; a group has one queue per broker. @default no limit */
+  /**
+   * Reads only this many of the newest in each dead-letter queue; a group has one queue per broker.
+   * @default no limit
+   */
   readonly last?: number
 }
 
@@ -84,7 +87,11 @@ export class MessageAdmin {
     return findMessage(this.#requests.instance, nameOf(topic), id, checkedSignal(signal))
   }
 
-  /** Finds the messages that have this key among their `keys`, oldest first. @param options `max` per broker, by default 32 */
+  /**
+   * Finds the messages that have this key among their `keys`, oldest first.
+   *
+   * @param options `max` per broker, by default 32
+   */
   findByKey<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     key: string,
@@ -102,7 +109,8 @@ export class MessageAdmin {
    * gets a `MessagesDamagedError`.
    *
    * ```ts
-   * for await (const message of admin.messages.read('Orders', { begin: Date.now() - 60_000 })) console.log(message.msgId)
+   * const recent = admin.messages.read('Orders', { begin: Date.now() - 60_000 })
+   * for await (const message of recent) console.log(message.msgId)
    * ```
    */
   async *read<Topic extends AnyTopic = AnyTopic>(
@@ -142,9 +150,9 @@ export class MessageAdmin {
   }
 
   /**
-   * What has become of a message, or of those with a key: one entry for each message and group, the oldest message first. It follows
-   * delays, retries, dead letters and replays. The result is empty if no such message is found. A broker without a key index
-   * (`messageIndexEnable`) finds only an `offsetMsgId`.
+   * What has become of a message, or of those with a key: one entry for each message and group, the oldest message
+   * first. It follows delays, retries, dead letters and replays. The result is empty if no such message is found. A
+   * broker without a key index (`messageIndexEnable`) finds only an `offsetMsgId`.
    *
    * ```ts
    * const [job] = await admin.messages.status('Jobs', { key: 'invoice-7' }, { group: 'workers' })
@@ -177,7 +185,9 @@ export class MessageAdmin {
     return new StatusQuery(this.#requests, sources, nameOf(topic), options).run(lookup)
   }
 
-  /** As {@link status}, in the terms of Apache's tools (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */
+  /**
+   * As {@link status}, in the terms of Apache's tools (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`).
+   */
   async track(message: MessageExt, options: AdminCallOptions = {}): Promise<MessageTrack[]> {
     const consuming = await this.#topics.groups(message.topic, options)
     const groups = [...new Set([...consuming, ...(await liteGroupsOf(this.#requests, message, options))])]
@@ -222,8 +232,8 @@ export class MessageAdmin {
   }
 
   /**
-   * Publishes one message, for tools that have no producer. It is sent without delay, hooks or tracing. An `orderingKey` or a `liteTopic`
-   * decides the queue, and then a `priority` has no effect.
+   * Publishes one message, for tools that have no producer. It is sent without delay, hooks or tracing. An
+   * `orderingKey` or a `liteTopic` decides the queue, and then a `priority` has no effect.
    *
    * @returns its `msgId`
    * @throws InvalidArgumentError if the message is invalid
@@ -247,8 +257,8 @@ export class MessageAdmin {
   }
 
   /**
-   * Sends a copy of a message with its body, tags, keys, lite topic and user properties. Every group that subscribes to the topic gets it.
-   * The copy has the first message's id in the property `__ORIGINAL_MSG_ID`.
+   * Sends a copy of a message with its body, tags, keys, lite topic and user properties. Every group that subscribes to
+   * the topic gets it. The copy has the first message's id in the property `__ORIGINAL_MSG_ID`.
    *
    * @param options `topic` sends it to another topic
    * @returns the `msgId` of the copy
@@ -277,7 +287,10 @@ export class MessageAdmin {
     await recallTimer(this.#requests, checkMessage(message), options)
   }
 
-  /** The dead letters of a group that were not replayed, oldest first on each broker. `failure` says why each one failed. */
+  /**
+   * The dead letters of a group that were not replayed, oldest first on each broker. `failure` says why each one
+   * failed.
+   */
   async *deadLetters(group: string, options: DeadLetterOptions = {}): AsyncGenerator<MessageExt, void, void> {
     for (const queue of await deadLetterQueuesOf(this.#requests, group, options)) {
       const stored = await DeadLetterQueue.load(this.#requests, queue, { ...options, offsetsOnly: options.all })
@@ -294,13 +307,18 @@ export class MessageAdmin {
     return stored.reduce((sum, { pending }) => sum + pending, 0)
   }
 
-  /** Counts the dead letters of a group by failure reason, the most frequent first. @param options `last` defaults to 10,000 */
+  /**
+   * Counts the dead letters of a group by failure reason, the most frequent first.
+   *
+   * @param options `last` defaults to 10,000
+   */
   deadLetterReasons(group: string, options: DeadLetterOptions = {}): Promise<FailureReason[]> {
     return countReasons(this.deadLetters(group, { ...options, last: options.last ?? REASONS_SAMPLE }))
   }
 
   /**
-   * Drops the dead letters of a group that were stored before a time, replayed or not. It is `TopicAdmin#purge` of their topic.
+   * Drops the dead letters of a group that were stored before a time, replayed or not. It is `TopicAdmin#purge` of
+   * their topic.
    *
    * @returns the dead letters that were dropped, or with `dryRun` those that would be
    * @throws NotSupportedError on Apache's broker
@@ -312,8 +330,8 @@ export class MessageAdmin {
   }
 
   /**
-   * Replays one dead letter without recording it, so a later {@link replay} sends it again. To record it, pass it to `replay()`
-   * in `letters`.
+   * Replays one dead letter without recording it, so a later {@link replay} sends it again. To record it, pass it to
+   * `replay()` in `letters`.
    *
    * @returns the `msgId` of the copy
    */
@@ -327,12 +345,13 @@ export class MessageAdmin {
   }
 
   /**
-   * Replays the dead letters of a group to their original topics, oldest first. Each copy has a new `msgId`, and the original one
-   * in the property `__ORIGINAL_MSG_ID`. The dead letters stay stored, and brokers record which were replayed, so the next call skips
-   * them. A `signal` stops the replay once the copies in flight, at most 100, are sent and recorded. If `onSent` aborts it,
-   * no further one is sent.
+   * Replays the dead letters of a group to their original topics, oldest first. Each copy has a new `msgId`, and the
+   * original one in the property `__ORIGINAL_MSG_ID`. The dead letters stay stored, and brokers record which were
+   * replayed, so the next call skips them. A `signal` stops the replay once the copies in flight, at most 100, are sent
+   * and recorded. If `onSent` aborts it, no further one is sent.
    *
-   * A replay that skips dead letters, by `filter` or `letters`, records its progress in the topic `%REPLAY%<group>`, which it creates.
+   * A replay that skips dead letters, by `filter` or `letters`, records its progress in the topic `%REPLAY%<group>`,
+   * which it creates.
    *
    * @returns how many were sent
    * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not

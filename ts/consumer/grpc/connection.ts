@@ -66,7 +66,10 @@ export class Connection {
     })
   }
 
-  /** False once the connection has failed or has nearly used up its stream ids, or the proxy has announced that it stops. */
+  /**
+   * False once the connection has failed or has nearly used up its stream ids, or the proxy has announced that it
+   * stops.
+   */
   get isUsable(): boolean {
     return !this.#isRetired && !this.#session.closed && !this.#session.destroyed
   }

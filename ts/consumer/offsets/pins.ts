@@ -12,8 +12,8 @@ export interface PinOptions {
 
 /**
  * Stores where a new group starts in each queue. Such a pin is the queue's first offset only where the member would
- * commit that offset by itself. Any other must not pass for a commit, so it is kept apart, as the offset of a queue that
- * does not exist.
+ * commit that offset by itself. Any other must not pass for a commit, so it is kept apart, as the offset of a queue
+ * that does not exist.
  */
 export class Pins {
   /** The keys of the queues that the application has chosen; undefined if the group shares out all queues. */

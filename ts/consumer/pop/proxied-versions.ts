@@ -2,7 +2,9 @@ import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
 import type { GroupContext } from '../grpc/session.js'
 
-/** An upgrade or a failover behind the proxy closes no connection of this client, so a version is only trusted so long. */
+/**
+ * An upgrade or a failover behind the proxy closes no connection of this client, so a version is only trusted so long.
+ */
 const TRUSTED_MS = 60_000
 
 /** The versions of the brokers behind a proxy. Only a response that its remoting port has forwarded tells them. */
@@ -21,7 +23,9 @@ export class ProxiedVersions {
     return this.#known.get(brokerName)?.version ?? 0
   }
 
-  /** Reads an offset of the group if the version is outdated. That needs the same permissions as a receive of the topic. */
+  /**
+   * Reads an offset of the group if the version is outdated. That needs the same permissions as a receive of the topic.
+   */
   async update(brokerName: string, topic: string): Promise<void> {
     if (timers.now() < (this.#known.get(brokerName)?.untilMs ?? -Infinity)) return
     const { instance, config } = this.#context

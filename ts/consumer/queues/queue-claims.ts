@@ -201,9 +201,9 @@ export class QueueClaims {
   }
 
   /**
-   * A broker that keeps no claims takes them as locks, and makes a dead letter of all that is sent to the retry topic of
-   * a group with a lock (`SendMessageProcessor.java#handleRetryAndDLQ`). So there they are made in the name of the retry
-   * topic, which Apache's permissions treat as the group's (`auth/authorization/model/Resource.java#ofGroup`).
+   * A broker that keeps no claims takes them as locks, and makes a dead letter of all that is sent to the retry topic
+   * of a group with a lock (`SendMessageProcessor.java#handleRetryAndDLQ`). So there they are made in the name of the
+   * retry topic, which Apache's permissions treat as the group's (`auth/authorization/model/Resource.java#ofGroup`).
    *
    * @returns undefined until the broker has responded to a heartbeat, and if it denies that name
    */
