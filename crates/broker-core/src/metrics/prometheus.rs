@@ -203,6 +203,7 @@ fn write_timers(core: &Core, page: &mut Page) {
             progress.moved.clone(),
         )
     };
+    let (counts, moved) = if is_counted { (counts, moved) } else { Default::default() };
     let unread_since = if next < end { core.store.store_timestamp_at(names::TIMER_TOPIC, 0, next) } else { Ok(None) };
     let unread_ms = unread_since.ok().flatten().map_or(0, |stored_ms| now_ms - stored_ms);
     let mut gauge = |name, help, value: f64| page.metric(name, Kind::Gauge, help).add(&PLACE, value);
@@ -211,7 +212,7 @@ fn write_timers(core: &Core, page: &mut Page) {
     gauge("rocketmq_timer_dequeue_lag", "Overdue timer messages", overdue as f64);
     gauge("rocketmq_timer_dequeue_latency_milliseconds", "Delivery lag of timer messages", behind_ms as f64);
     let mut metric = page.metric("rocketmq_timing_messages", Kind::Gauge, "Pending timer messages");
-    for (topic, count) in counts.into_iter().filter(|_| is_counted) {
+    for (topic, count) in counts {
         metric.add(&[PLACE[0], PLACE[1], ("topic", &topic)], count.count.max(0) as f64);
     }
     let help = "Pending timer messages, by upper bound of the remaining delay in seconds";
@@ -225,7 +226,7 @@ fn write_timers(core: &Core, page: &mut Page) {
     ];
     for (name, help, which) in totals {
         let mut metric = page.metric(name, Kind::Counter, help);
-        for (topic, moved) in moved.iter().filter(|_| is_counted) {
+        for (topic, moved) in &moved {
             metric.add(&[PLACE[0], PLACE[1], ("topic", topic)], moved.get(which).map_or(0.0, |count| *count as f64));
         }
     }

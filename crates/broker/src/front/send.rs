@@ -100,9 +100,9 @@ impl<'a> Source<'a> {
         let Call { front, session, request, user, .. } = call;
         let is_oneway = request.is_oneway();
         // A one-way sender would learn neither of a wait nor of a refusal.
-        let producer_id = producer_id.filter(|_| !is_oneway);
+        let producer_id = if is_oneway { None } else { producer_id };
         // The timeout only limits the delay of a response.
-        let timeout_ms = timeout_ms.filter(|_| producer_id.is_none());
+        let timeout_ms = if producer_id.is_some() { None } else { timeout_ms };
         Self {
             user: user.map(|user| user.name()),
             is_ordinary_user: front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super()),
