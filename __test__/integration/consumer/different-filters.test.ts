@@ -64,6 +64,7 @@ async function setUpGroup(options: ServerOptions = {}) {
       texts,
       gets: (text: string) => until(`${text} is received`, () => texts().includes(text)),
       queueCount: async () => (await consumer.health()).queues.length,
+      changeFilter: (next: string) => consumer.subscribe('T', next),
       leave: () => consumer.shutdown()
     }
   }
@@ -95,6 +96,22 @@ async function setUpGroup(options: ServerOptions = {}) {
 async function loop(consumer: LitePullConsumer, receive: (message: MessageExt) => Promise<unknown>): Promise<void> {
   for await (const message of consumer.messages()) await receive(message)
 }
+
+it('a member that changes its filter gets what the new one wants from its queue, and not as a copy', async () => {
+  await using group = await setUpGroup()
+  const member = await group.member('a', { owns: ['T', RETRIES], kind: 'lite' })
+  await group.send('a1')
+  await member.gets('a1')
+  member.changeFilter('a || b')
+  await until('the broker has the new filter', async () => {
+    const { subscriptions } = (await group.admin.groups.members('g'))!
+    return subscriptions.some(({ subString }) => subString === 'a || b')
+  })
+  // The first of them wakes the pull that is still held with the old filter.
+  await group.send('a2', 'b1')
+  await member.gets('b1')
+  assert.deepEqual([member.texts(), await group.stored(RETRIES)], [['a1', 'a2', 'b1'], 0])
+})
 
 describe('a message that only another member wants', { concurrency: true }, () => {
   for (const kind of ['concurrent', 'lite'] as const) {

@@ -44,10 +44,14 @@ export class Retention {
     return this.#purged.has(identityOf(entry))
   }
 
+  mayHaveDropped(entry: Entry, time: Timeline, hadFullDisk: boolean): boolean {
+    return this.mayHaveExpired(entry, time, hadFullDisk) || entry.storedAt < this.purgeRequestedTo
+  }
+
   /** @param hadFullDisk then no retention is certain to be longer than the log's */
-  mayHaveDropped({ message, storedAt }: Entry, time: Timeline, hadFullDisk: boolean): boolean {
+  mayHaveExpired({ message }: Entry, time: Timeline, hadFullDisk: boolean): boolean {
     const ms = hadFullDisk ? Math.min(this.#ms, RETENTION_MS) : this.#ms
-    return time.mostSince(message.sentAt) >= ms || this.#excused.has(message) || storedAt < this.purgeRequestedTo
+    return time.mostSince(message.sentAt) >= ms || this.#excused.has(message)
   }
 }
 

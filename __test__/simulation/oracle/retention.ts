@@ -13,8 +13,13 @@ export function checkNotPurged(topic: Topic | undefined, entry: Entry): void {
 /** A purge holds from its confirmation on, also for a reader that asks for an offset below the minimum. */
 export async function checkPurges(world: World, topic: Topic, log: QueueLog, queue: MessageQueue): Promise<void> {
   if (!topic.retention.hasPurged) return
-  for (const entry of log.live) checkNotPurged(topic, entry)
-  for await (const message of world.admin.messages.readRange(queue, 0, log.min)) {
+  let end = log.min
+  for (const entry of log.live.filter(each => topic.retention.isPurged(each))) {
+    // If its file was deleted just before the purge, the minimum follows only after a while.
+    if (!topic.retention.mayHaveExpired(entry, world.model.time, world.hadFullDisk)) checkNotPurged(topic, entry)
+    end = entry.offset + 1
+  }
+  for await (const message of world.admin.messages.readRange(queue, 0, end)) {
     checkNotPurged(topic, checkArrival(world.model, message))
   }
 }

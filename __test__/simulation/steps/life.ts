@@ -120,6 +120,8 @@ export const LIFE_STEPS = {
       const peer = world.members.find(other => other !== member && other.subscriber === subscriber)
       await (restarts ? member : (peer ?? member)).join()
       await sendToEveryQueue(world, topic)
+      // A busy broker may give these to the dead member's held pop before it sees that connection end.
+      subscriber.popLostAt = world.model.next()
       await queuesAreReadPromptly(world, subscriber)
     }
   ),

@@ -530,6 +530,29 @@ describe('the group', () => {
     await consumer.shutdown()
   })
 
+  it('lets no pull with the old filter skip a message while a broker has not confirmed the new one', async t => {
+    const fixture = setUp(t)
+    const { remoting, consumer } = fixture
+    await pulling(fixture, t)
+    const held = remoting.pulls[0]!
+    const [count, { queueId, queueOffset }] = [remoting.pulls.length, held.extFields]
+    let confirm!: (answer: object) => void
+    const confirmed = new Promise<object>(resolve => (confirm = resolve))
+    remoting.answers.set(RequestCode.HEART_BEAT, () => confirmed)
+    consumer.subscribe('T', 'A || B')
+    await settle()
+    held.answer(found([105]))
+    await settle()
+    assert.equal(remoting.pulls.length, count)
+    confirm({})
+    await settle()
+    const next = remoting.pulls
+      .slice(count)
+      .find(({ extFields }) => extFields['topic'] === 'T' && extFields['queueId'] === queueId)
+    assert.equal(next?.extFields['queueOffset'], queueOffset)
+    await consumer.shutdown()
+  })
+
   it('stores offsets after 10 s and then every 5 s, if they changed or the broker may have lost them', async t => {
     const fixture = setUp(t)
     const { remoting, consumer } = fixture

@@ -299,16 +299,15 @@ export class GroupMember {
   subscribe(subscription: SubscriptionData): void {
     const { topic } = subscription
     const isChanged = this.subscriptions.current.get(topic)?.subString !== subscription.subString
-    const outdated = isChanged ? this.assignment.readers.filter(reader => reader.messageQueue.topic === topic) : []
     const isNew = !this.subscriptions.current.has(topic)
     this.#setSubscription(subscription)
     // A held pop with the old filter would skip what is sent from now on.
     if (isChanged) this.popping?.update()
+    const resumePulls = isChanged && !isNew ? this.#suspendPulls(topic) : undefined
     const subscribing: Promise<unknown> = this.#findTopic(topic)
       .then(() => this.#checkFilter(subscription))
       .then(() => this.#sendHeartbeat())
-      // Held pulls use the old expression, and would skip messages that match the new one.
-      .then(() => outdated.forEach(reader => reader.read()))
+      .finally(resumePulls)
       .then(() => this.popping?.update())
       .then(() => (isNew ? this.startOffset.pin(this.queuesOf(topic)) : undefined))
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
@@ -397,6 +396,22 @@ export class GroupMember {
     const { current } = this.subscriptions
     if (!current.has(subscription.topic)) this.startOffset.subscribed(subscription.topic)
     current.set(subscription.topic, subscription)
+  }
+
+  /**
+   * A pull with the old filter would skip messages that match the new one. One broker may have the new filter long
+   * before the last has responded, so the held pulls are given up at once.
+   */
+  #suspendPulls(topic: string): () => void {
+    const pullAgain = (): void => {
+      for (const reader of this.assignment.readers) if (reader.messageQueue.topic === topic) reader.read()
+    }
+    const endChange = this.subscriptions.beginChange(topic)
+    pullAgain()
+    return () => {
+      endChange()
+      pullAgain()
+    }
   }
 
   async #findTopic(topic: string): Promise<void> {

@@ -7,6 +7,8 @@ export class Subscriptions {
   readonly current = new Map<string, SubscriptionData>()
   readonly #instance: ClientInstance
   #announced: ReadonlyMap<string, SubscriptionData> = new Map()
+  /** The topics whose new filter is on its way to the brokers. */
+  readonly #changes = new Set<{ readonly topic: string }>()
 
   constructor(instance: ClientInstance) {
     this.#instance = instance
@@ -17,11 +19,22 @@ export class Subscriptions {
     return [this.current, this.#announced]
   }
 
-  /** The subscription to pull with, since brokers refuse versions newer than theirs; undefined if the topic is not subscribed. */
+  /**
+   * The subscription to pull with, since brokers refuse versions newer than theirs. It is undefined if the topic is not
+   * subscribed, or while its filter changes.
+   */
   announced(topic: string): SubscriptionData | undefined {
+    for (const change of this.#changes) if (change.topic === topic) return undefined
     const current = this.current.get(topic)
     // A broker may register us before its response arrives; its version is unknown until then.
     return current === undefined ? undefined : (this.#announced.get(topic) ?? { ...current, subVersion: 0 })
+  }
+
+  /** Returns the function that ends the change. */
+  beginChange(topic: string): () => void {
+    const change = { topic }
+    this.#changes.add(change)
+    return () => this.#changes.delete(change)
   }
 
   /** Whether the brokers have been sent a subscription to this topic. */

@@ -5,6 +5,7 @@
 //! member waits at the message instead, as a pop does. When either has lasted too long, the message becomes a dead
 //! letter.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::Refusal;
@@ -22,6 +23,7 @@ use crate::message::failure;
 use crate::message::origin::Origin;
 use crate::names;
 use crate::ops::send::back::{defer, give_up_deferring};
+use crate::subscription::Subscription;
 
 /// One for each of the default delay levels, which add up to almost five hours.
 const MAX_DEFERRALS: i32 = 18;
@@ -58,6 +60,7 @@ pub(super) fn screen(
         return Ok(false);
     }
     let is_orderly = !permitted.rivals.all.is_empty() && is_orderly(core, pull);
+    let newer_own = if permitted.rivals.all.is_empty() { None } else { newer_own_filter(core, pull) };
     let (mut at, mut end, mut count, mut is_stopped, mut has_stored) = (0, 0, 0, false, false);
     while at < records.len() && !is_stopped {
         let (message, size) = decode_record(&records[at..], false).map_err(Refusal::system_error)?;
@@ -71,6 +74,8 @@ pub(super) fn screen(
             fate_of_retry(core, pull, &message, bytes)
         } else if permitted.rivals.all.is_empty() || wants(&permitted.subscription, bytes) {
             Fate::Deliver
+        } else if newer_own.as_ref().is_some_and(|own| wants(own, bytes)) {
+            Fate::Stop
         } else if !core.meta.is_master() {
             return Err(core.not_master());
         } else if is_orderly {
@@ -112,6 +117,14 @@ pub(super) fn screen(
         core.waiters.wake_arrived(&mut Vec::new());
     }
     Ok(is_stopped)
+}
+
+/// The filter that a member has registered since it made this pull. Its next pull gets what only that filter wants, in
+/// order and without the delay of a copy. A pull with version 0 has a filter that no heartbeat follows.
+fn newer_own_filter(core: &Core, pull: &PullRequest<'_>) -> Option<Arc<Subscription>> {
+    let header = &pull.header;
+    let (own, _) = core.clients.consumers.filters_for(&header.consumer_group, &header.topic, &*pull.channel, None);
+    own.filter(|own| (1..own.data.sub_version).contains(&header.sub_version))
 }
 
 /// A held pull outlives the lock of a member that has released its queue, and a lock outlives its connection.
