@@ -108,6 +108,16 @@ impl FaultFs {
     /// The size of the default disk.
     pub const DISK_BYTES: u64 = 1 << 40;
 
+    /// Evicts all pages that are on the disk, as a power cut does too. A read or write brings a page back.
+    pub fn drop_caches(&self) {
+        self.world.lock().drop_caches();
+    }
+
+    /// The files of which an event loop has read an evicted page since the last call.
+    pub fn take_cold_reads_of_event_loops(&self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.world.lock().read_cold_on_event_loops).into_iter().collect()
+    }
+
     /// An empty file system that does not fail.
     pub fn new() -> Self {
         Self::default()

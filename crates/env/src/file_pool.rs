@@ -143,6 +143,11 @@ impl File for PooledFile {
         self.file()?.may_have_data(offset)
     }
 
+    /// A file that cannot be opened is left to the read.
+    fn is_cached(&self, offset: u64) -> bool {
+        self.file().map_or(true, |file| file.is_cached(offset))
+    }
+
     /// Forgotten when the pool closes the file.
     fn expect_random_reads(&self, random: bool) -> io::Result<()> {
         self.file()?.expect_random_reads(random)

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 #[cfg(any(test, feature = "fault-fs"))]
 use crate::fault_fs::FaultMap;
+use crate::map_pages;
 use crate::prefetch::prefetch_bytes;
 use crate::random_reads::FallibleMap;
 
@@ -247,6 +248,11 @@ pub trait File: Send + Sync + Debug {
         Ok(true)
     }
 
+    /// Whether a read of the byte at `offset` would not wait for the disk. True where the system cannot tell.
+    fn is_cached(&self, _offset: u64) -> bool {
+        true
+    }
+
     /// Advises the OS whether reads are random, which disables readahead until it is reset.
     fn expect_random_reads(&self, _random: bool) -> io::Result<()> {
         Ok(())
@@ -366,6 +372,16 @@ impl Map {
         // SAFETY: the mapping is shared and read-only, so dropping its pages loses nothing; slices of it stay valid and are
         // faulted in again. A failure leaves the pages where they are.
         let _ = unsafe { self.raw.unchecked_advise(memmap2::UncheckedAdvice::DontNeed) };
+    }
+
+    /// See [`File::is_cached`]. More file systems can answer this, and it starts no read.
+    pub fn is_cached(&self, offset: usize) -> bool {
+        map_pages::is_cached(&self.raw, offset)
+    }
+
+    /// Starts to read exactly the pages of a range from the disk, so that a read of them causes no read-ahead.
+    pub fn request(&self, range: Range<usize>) {
+        map_pages::request(&self.raw, range);
     }
 
     /// Prefetches `len` bytes at `offset`, where supported.

@@ -16,6 +16,7 @@ mod guarded_map;
 mod host;
 #[cfg(debug_assertions)]
 mod lateness;
+mod map_pages;
 mod open_files;
 mod os_fs;
 #[cfg(target_os = "linux")]

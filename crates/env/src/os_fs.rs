@@ -225,6 +225,11 @@ impl File for fs::File {
     }
 
     #[cfg(target_os = "linux")]
+    fn is_cached(&self, offset: u64) -> bool {
+        os::is_cached(self, offset)
+    }
+
+    #[cfg(target_os = "linux")]
     fn expect_random_reads(&self, random: bool) -> io::Result<()> {
         os::expect_random_reads(self, random)
     }

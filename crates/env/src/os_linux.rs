@@ -37,6 +37,19 @@ pub(crate) fn holes_take_space(file: &fs::File) -> io::Result<bool> {
     Ok(i128::from(kind) == i128::from(libc::TMPFS_MAGIC))
 }
 
+/// A file system that cannot read without waiting fails with another error.
+pub(crate) fn is_cached(file: &fs::File, offset: u64) -> bool {
+    let mut byte = 0_u8;
+    let vector = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: 1 };
+    let (low, high) = (offset as libc::c_ulong, (offset >> 32) as libc::c_ulong);
+    let (descriptor, count, flags): (libc::c_long, libc::c_long, libc::c_long) =
+        (file.as_raw_fd().into(), 1, libc::RWF_NOWAIT.into());
+    // SAFETY: the descriptor is open for the duration of the call, which writes to nothing but `byte`. It is a plain
+    // system call, because older C libraries lack the function.
+    let read = unsafe { libc::syscall(libc::SYS_preadv2, descriptor, &raw const vector, count, low, high, flags) };
+    read >= 0 || io::Error::last_os_error().kind() != io::ErrorKind::WouldBlock
+}
+
 pub(crate) fn expect_random_reads(file: &fs::File, random: bool) -> io::Result<()> {
     let advice = if random { libc::POSIX_FADV_RANDOM } else { libc::POSIX_FADV_NORMAL };
     // SAFETY: the descriptor is open for the duration of the call; no memory is passed.

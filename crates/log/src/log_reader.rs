@@ -1,5 +1,6 @@
 //! Concurrent reads of a log that is being appended to.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,6 +8,11 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::segment::Segment;
 use crate::{LogError, Segments};
+
+/// Ranges that are closer than this are requested as one, because a request costs more than these bytes.
+const JOINED_GAP_BYTES: u64 = 8 * 1024;
+/// Of a longer range, the kernel's own read-ahead fetches the rest. A damaged size must not load a whole file.
+const MAX_REQUEST_BYTES: u64 = 8 * 1024 * 1024;
 
 /// What the handles of one log share.
 #[derive(Debug)]
@@ -97,6 +103,40 @@ impl Cursor<'_> {
         self.move_to(offset);
         if let Some(segment) = &self.current {
             segment.prefetch(offset - segment.base(), len);
+        }
+    }
+
+    /// Whether a read at `offset` would not wait for the disk. It takes a system call to know.
+    pub fn is_cached(&mut self, offset: u64) -> bool {
+        if offset >= self.end {
+            return true;
+        }
+        self.move_to(offset);
+        self.current.as_ref().is_none_or(|segment| segment.is_cached(offset - segment.base()))
+    }
+
+    /// Starts to read the pages of these ranges from the disk, and hardly any others. Each lies within one file.
+    pub fn request(&mut self, ranges: impl IntoIterator<Item = Range<u64>>) {
+        let mut pending: Option<Range<u64>> = None;
+        for range in ranges {
+            match &mut pending {
+                Some(last) if self.may_join(last, &range) => last.end = last.end.max(range.end),
+                _ => pending.replace(range).into_iter().for_each(|last| self.request_range(last)),
+            }
+        }
+        pending.into_iter().for_each(|last| self.request_range(last));
+    }
+
+    fn may_join(&self, first: &Range<u64>, second: &Range<u64>) -> bool {
+        let reach = first.end.saturating_add(JOINED_GAP_BYTES).min(self.next_segment(first.start));
+        (first.start..reach).contains(&second.start)
+    }
+
+    fn request_range(&mut self, range: Range<u64>) {
+        let end = range.end.min(self.end).min(range.start.saturating_add(MAX_REQUEST_BYTES));
+        self.move_to(range.start);
+        if let Some(segment) = self.current.as_ref().filter(|segment| end > segment.base()) {
+            segment.request(range.start - segment.base()..end - segment.base());
         }
     }
 

@@ -1,6 +1,7 @@
 //! One file of a log.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -302,6 +303,26 @@ impl Segment {
     pub(crate) fn prefetch(&self, offset: u64, len: usize) {
         if let (Some(Some(map)), Ok(offset)) = (self.map.get(), usize::try_from(offset)) {
             map.prefetch(offset, len);
+        }
+    }
+
+    /// Whether a read at `offset` of this file would not wait for the disk. An error is left to that read.
+    pub(crate) fn is_cached(&self, offset: u64) -> bool {
+        match (self.map(), usize::try_from(offset)) {
+            (Ok(Some(map)), Ok(offset)) => map.is_cached(offset),
+            _ => self.is_cached_unmapped(offset),
+        }
+    }
+
+    /// The same for [`read`](Segment::read).
+    pub(crate) fn is_cached_unmapped(&self, offset: u64) -> bool {
+        self.file.is_cached(offset)
+    }
+
+    /// See [`Map::request`]. Without a mapping, a read takes no more than its pages anyway.
+    pub(crate) fn request(&self, range: Range<u64>) {
+        if let (Ok(Some(map)), Ok(start), Ok(end)) = (self.map(), range.start.try_into(), range.end.try_into()) {
+            map.request(start..end);
         }
     }
 

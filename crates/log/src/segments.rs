@@ -159,6 +159,11 @@ impl Segments {
         segment.map_or(Ok(false), |segment| segment.may_have_data(offset - segment.base()))
     }
 
+    /// Whether a [`read`](Segments::read) at `offset` would not wait for the disk.
+    pub fn is_cached(&self, offset: u64) -> bool {
+        self.segment_at(offset).is_none_or(|segment| segment.is_cached_unmapped(offset - segment.base()))
+    }
+
     /// Reads by a system call, not through a mapping. False if the range is not (all) in the files.
     pub fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, LogError> {
         let mut at = offset;

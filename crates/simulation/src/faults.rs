@@ -56,7 +56,7 @@ const WRONG_CLOCK: &str = "a wrong clock";
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 31] = [
+const KINDS: [Kind; 32] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -64,6 +64,7 @@ const KINDS: [Kind; 31] = [
     ("a crash in a file call", |_| true, crash_in_call),
     ("a power cut", |_| true, cut_power),
     ("a crash of all nodes", Plan::is_cluster, crash_all),
+    ("an emptied page cache", |_| true, |faults, host| faults.cluster.node(host).disk.files.drop_caches()),
     ("a pause", |_| true, pause),
     ("slow CPUs", Plan::is_plain_cluster, throttle),
     ("a slow disk", Plan::is_plain, slow_down_disk),

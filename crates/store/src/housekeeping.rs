@@ -19,6 +19,7 @@ impl Background {
             let began = self.clock.uptime();
             self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
             self.history.integrity.checksums.release_maps(MAPPED_READ_BYTES);
+            self.history.cold.begin_round(began, self.commit_log.log.end());
             self.index.release_pages();
             self.dispatcher.catch_up();
             // The queues record write failures, which block puts until a retry here succeeds.

@@ -26,6 +26,7 @@ mod background;
 mod batch;
 mod checkpoint;
 mod checksum;
+mod cold;
 mod commit_log;
 mod config;
 mod config_check;

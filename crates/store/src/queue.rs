@@ -192,6 +192,17 @@ impl Queue {
         Ok(if found { wanted.len() / UNIT_BYTES } else { 0 })
     }
 
+    /// Whether a read of the unit at `offset` would not wait for the disk.
+    pub(crate) fn is_cached(&self, offset: i64) -> bool {
+        let (state, position) = (self.state.lock(), offset.saturating_mul(UNIT_BYTES as i64));
+        if position >= state.units.tail_position {
+            return true;
+        }
+        let files = Arc::clone(&state.units.files);
+        drop(state);
+        files.is_cached(position as u64)
+    }
+
     /// Resolves a unit's tags code, which may be in the ext files; `window` caches bytes for the following units.
     pub(crate) fn tags_code(&self, tags_code: i64, window: &mut Window) -> Result<i64, LogError> {
         window.tags_code(tags_code, |position| self.state.lock().ext.as_ref().map(|ext| ext.probe(position)))

@@ -3,6 +3,7 @@
 use rocketmq_codec::message::RecordParts;
 use rocketmq_log::LogError;
 
+use crate::cold::{ColdReads, Upcoming};
 use crate::get::{GetResult, GetStatus, MessageFilter};
 use crate::integrity::{Checker, Integrity, Suspect};
 use crate::queue::Queue;
@@ -85,6 +86,7 @@ pub(crate) fn begin<'a>(
 /// Continues after [`begin`]: passes intact messages from the log to `each`.
 pub(crate) fn get(
     integrity: &Integrity,
+    cold: &ColdReads,
     queue: &Queue,
     get: Get<'_>,
     scan_end: i64,
@@ -115,6 +117,9 @@ pub(crate) fn get(
             }
             return Ok(GetResult { status: GetStatus::OffsetFoundNull, next_begin_offset: file_end, ..state.result });
         }
+        let max_bytes = get.max_bytes.saturating_sub(state.result.bytes);
+        let upcoming = Upcoming { queue, offset: next, units: &buffer[..read], filter: get.filter, max_bytes };
+        cold.before_units(&mut checker, upcoming)?;
         for (index, bytes) in buffer[..read].iter().enumerate() {
             let from = if index == 0 { 0 } else { index + prefetch.units };
             let to = index + 1 + prefetch.units;
@@ -218,14 +223,26 @@ enum StoreTime {
     Damaged,
 }
 
+/// See [`Checker::time_of`].
+pub(crate) fn time_of(
+    cold: &ColdReads,
+    checker: &mut Checker<'_>,
+    place: (&Queue, i64),
+    unit: Unit,
+) -> Result<Option<i64>, LogError> {
+    cold.before_record(checker, unit.physical_offset)?;
+    checker.time_of(place, unit)
+}
+
 fn timestamp_of(
     integrity: &Integrity,
+    cold: &ColdReads,
     checker: &mut Checker<'_>,
     queue: &Queue,
     offset: i64,
 ) -> Result<StoreTime, LogError> {
     let Some(unit) = queue.unit_at(offset)? else { return Ok(StoreTime::Gone) };
-    Ok(match checker.time_of((queue, offset), unit)? {
+    Ok(match time_of(cold, checker, (queue, offset), unit)? {
         Some(stored) => StoreTime::At(stored),
         // Checked after the read, because files may be deleted concurrently.
         None if integrity.is_expired((queue, offset), unit)? => StoreTime::Gone,
@@ -237,6 +254,7 @@ fn timestamp_of(
 /// one binary search over all its units gives what Apache finds by choosing a file first. (`ConsumeQueue#getOffsetInQueueByTime`)
 pub(crate) fn first_by_time(
     integrity: &Integrity,
+    cold: &ColdReads,
     queue: &Queue,
     is_reached: impl Fn(i64) -> bool,
 ) -> Result<i64, StoreError> {
@@ -246,7 +264,7 @@ pub(crate) fn first_by_time(
         let middle = low + (high - low) / 2;
         let (mut at, mut found) = (middle, StoreTime::Damaged);
         while at < high && matches!(found, StoreTime::Damaged) {
-            found = timestamp_of(integrity, &mut checker, queue, at)?;
+            found = timestamp_of(integrity, cold, &mut checker, queue, at)?;
             at += 1;
         }
         let is_before = match found {

@@ -1,6 +1,7 @@
 //! The store: its parts, and the calls that are passed to them.
 
 mod archive_copy;
+mod cached;
 mod copy;
 mod damage;
 mod delete_topics;
@@ -390,6 +391,7 @@ impl MessageStore {
             };
             let mut repairing = None;
             let mut is_match = |offset| {
+                self.history.cold.before_record(&mut checker, offset)?;
                 checker.prefetch(offset, read::PREFETCHED_RECORD_BYTES);
                 match integrity.with_record(&mut checker, offset, &mut is_it) {
                     Err(StoreError::Log(error)) => Err(error),
@@ -421,6 +423,7 @@ impl MessageStore {
                     (is_it && (self.history.is_cut_off(record) || self.is_deleted(topic, offset)))
                         .then(|| (offset, record.store_timestamp()))
                 };
+                self.history.cold.before_record(&mut checker, offset)?;
                 let found = checker.with_record(offset, time_if_dropped)?.flatten();
                 newest = newest.max(found);
                 Ok(found.is_some())

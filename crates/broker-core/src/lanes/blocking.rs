@@ -1,4 +1,4 @@
-//! Lets an operation find out on the way that it has to search files or read the archive, and leave its event loop for that.
+//! Lets an operation find out on the way that it has to read from the disk, and leave its event loop for that.
 //!
 //! It fails there with a refusal that front ends do not pass on: they repeat the operation on a thread that may block. So whatever it
 //! has done before must be safe to repeat, as after any other failure.
@@ -17,20 +17,24 @@ pub fn check_may_block() -> Result<(), Refusal> {
     Err(Refusal::new(response_code::SYSTEM_BUSY, remark).because(Cause::WouldBlock))
 }
 
-/// Fails on an event loop if only the archive can have the record at a position of the log.
+/// Fails on an event loop if the record at a position of the log has to come from the disk.
 #[inline]
 pub(crate) fn check_may_read(store: &MessageStore, position: i64) -> Result<(), Refusal> {
-    if store.has_archive() && position < store.min_physical_offset() { check_may_block() } else { Ok(()) }
+    if event_loop::is_current() && !store.is_record_cached(position) { check_may_block() } else { Ok(()) }
 }
 
-/// Fails on an event loop if a read of a queue from an offset would go to the archive.
+/// Fails on an event loop if the message at a queue offset, or its entry, has to come from the disk.
 pub(crate) fn check_may_read_queue(
     store: &MessageStore,
     topic: &str,
     queue_id: i32,
     offset: i64,
 ) -> Result<(), Refusal> {
-    if store.is_archived(topic, queue_id, offset) { check_may_block() } else { Ok(()) }
+    if event_loop::is_current() && !store.is_message_cached(topic, queue_id, offset) {
+        check_may_block()
+    } else {
+        Ok(())
+    }
 }
 
 /// Whether an operation has to be repeated on a thread that may block.

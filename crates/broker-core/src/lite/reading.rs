@@ -11,7 +11,7 @@ use super::Lite;
 use super::topic::Span;
 use crate::error::store_error;
 use crate::index::Entry;
-use crate::lanes::blocking::{check_may_block, check_may_read};
+use crate::lanes::blocking::{check_may_block, check_may_read, would_block};
 
 /// How many missing messages in a row one read passes.
 const MAX_MISSING: i64 = 1_024;
@@ -139,7 +139,9 @@ impl LiteReader<'_> {
         let (mut passed, log_start) = (0, self.lite.store.min_physical_offset());
         while offset < self.span.next && read.messages.len() < limits.count && passed < MAX_MISSING {
             let (start, lowest) = (out.len(), after.max(limits.recent_from.map_or(0, |recent| recent.max(log_start))));
-            let found = self.find((offset, lowest), limits.recent_from.is_none(), |at| self.copy(offset, at, out))?;
+            let found = self.find((offset, lowest), limits.recent_from.is_none(), |at| self.copy(offset, at, out));
+            // A recent record has been evicted.
+            let found = if limits.recent_from.is_some() && would_block(&found) { None } else { found? };
             match found {
                 Some(position) if position >= confirmed || start > 0 && out.len() > limits.bytes => {
                     read.stop = if position >= confirmed { Stop::Unconfirmed(position) } else { Stop::Done };

@@ -5,25 +5,15 @@ use rocketmq_codec::{Refusal, response_code};
 use crate::context::Core;
 pub use crate::lanes::blocking::{check_may_block, would_block};
 
-/// The end of the log that counts as cached. Older messages may be cached too, but asking the kernel costs more than a thread switch, and
-/// their large responses would hold up the event loop as well.
-const RECENT_BYTES: i64 = 64 * 1024 * 1024;
-
-/// Messages before this position of the log are old.
+/// Messages before this position of the log are old. They may be cached too, but their large responses would hold up
+/// an event loop as well.
 pub(super) fn recent_from(core: &Core) -> i64 {
-    (core.store.max_physical_offset() - RECENT_BYTES).min(core.waiters.confirmed())
+    core.store.recent_from().min(core.waiters.confirmed())
 }
 
 /// Whether the message at a queue offset is old. An error is left to the request's own read.
 pub(super) fn is_old(core: &Core, topic: &str, queue_id: i32, offset: i64) -> bool {
-    if core.store.is_archived(topic, queue_id, offset) {
-        return true;
-    }
-    let recent = recent_from(core);
-    recent > 0
-        && core.store.entries(topic, queue_id, offset, 1).is_ok_and(|entries| {
-            entries.first().is_some_and(|first| first.queue_offset == offset && first.physical_offset < recent)
-        })
+    core.store.is_old(topic, queue_id, offset, core.waiters.confirmed())
 }
 
 /// Whether any message is in the archive.

@@ -21,18 +21,13 @@ pub(super) const USERS: Place = |_, _| Some(Lane::Users);
 pub(super) const COPIES: Place = |_, _| Some(Lane::Copies);
 pub(super) const REPLICATION: Place = |_, _| Some(Lane::Replication);
 
-/// It may read any topic.
-pub(super) fn by_archive(core: &Core, _: &Command<'_>) -> Option<Lane> {
-    has_archive(core).then_some(Lane::Backlogs)
-}
-
-/// It reads a few messages of the topic that it names.
-pub(super) fn by_topic(core: &Core, request: &Command<'_>) -> Option<Lane> {
+/// The lane for reads of the archive, if the topic that it names has messages there.
+fn by_topic(core: &Core, request: &Command<'_>) -> Option<Lane> {
     let topic = request.ext.get("topic")?;
     is_topic_archived(core, topic).then_some(Lane::Backlogs)
 }
 
-/// It reads every queue of the topic that it names.
+/// It reads messages of any age in the topic that it names.
 pub(super) fn topic_query(core: &Core, request: &Command<'_>) -> Option<Lane> {
     Some(by_topic(core, request).unwrap_or(Lane::Queries))
 }

@@ -14,8 +14,8 @@ use super::permission::{
     request_mode, scheduled_topic, subscriptions, topic_configs, unnamed_parent,
 };
 use super::serving_thread::{
-    BACKLOGS, CHANGES, COPIES, Place, QUERIES, REPLICATION, USERS, by_archive, by_position, by_size, by_topic,
-    lag_query, recall, reset, topic_query,
+    BACKLOGS, CHANGES, COPIES, Place, QUERIES, REPLICATION, USERS, by_position, by_size, lag_query, recall, reset,
+    topic_query,
 };
 use super::super_users::{Guard, may_back_up, may_change_cluster, may_copy_messages, may_copy_secrets};
 use super::{
@@ -216,7 +216,7 @@ fn row_of_code(code: i32) -> Option<Row> {
         TRIGGER_LITE_DISPATCH => row(Change, UPDATE, &[GROUP], lite::trigger_lite_dispatch),
         LIST_LITE_TOPICS => row(Control, GET, &[TOPIC, OptionalGroup("group")], lite::list_lite_topics).on(BACKLOGS),
         POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message),
-        PEEK_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::peek_message).on(by_archive),
+        PEEK_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::peek_message).on(BACKLOGS),
         NOTIFICATION => row(Data, SUB, &[TOPIC, CONSUMERS], pop::notification),
         POLLING_INFO => row(Data, SUB, &[TOPIC, CONSUMERS], pop::polling_info),
         ACK_MESSAGE => row(Data, SUB, &[Each(acked_topic)], pop_ack::ack_message),
@@ -236,12 +236,12 @@ fn row_of_code(code: i32) -> Option<Row> {
             .forwarded()
             .needing_role(),
         SEARCH_OFFSET_BY_TIMESTAMP => {
-            row(Control, SUB.or(GET), &[TOPIC], offsets::search_offset_by_timestamp).needing_role().on(by_topic)
+            row(Control, SUB.or(GET), &[TOPIC], offsets::search_offset_by_timestamp).needing_role().on(topic_query)
         }
         GET_MAX_OFFSET => row(Control, SUB.or(GET), &[TOPIC], offsets::get_max_offset).needing_role(),
         GET_MIN_OFFSET => row(Control, SUB.or(GET), &[TOPIC], offsets::get_min_offset).needing_role(),
         GET_EARLIEST_MSG_STORETIME => {
-            row(Control, SUB.or(GET), &[TOPIC], offsets::get_earliest_msg_storetime).needing_role().on(by_topic)
+            row(Control, SUB.or(GET), &[TOPIC], offsets::get_earliest_msg_storetime).needing_role().on(topic_query)
         }
         QUERY_MESSAGE => {
             row(Control, SUB.or(GET), &[Messages("topic")], query::query_message).needing_role().on(BACKLOGS)
@@ -342,7 +342,8 @@ fn row_of_code(code: i32) -> Option<Row> {
         INVOKE_BROKER_TO_RESET_OFFSET => row(Change, UPDATE, &[TOPIC, GROUP], admin_offsets::reset_offset).on(reset),
         INVOKE_BROKER_TO_GET_CONSUMER_STATUS => row(Control, GET, &[TOPIC, GROUP], call_consumer::get_consumer_status),
         QUERY_CONSUME_QUEUE => {
-            row(Control, GET, &[TOPIC, OptionalGroup("consumerGroup")], query_queue::query_consume_queue).on(by_topic)
+            row(Control, GET, &[TOPIC, OptionalGroup("consumerGroup")], query_queue::query_consume_queue)
+                .on(topic_query)
         }
         RESUME_CHECK_HALF_MESSAGE => row(Change, UPDATE, &[RecordOf("msgId")], send::resume_check_half_message),
         UPDATE_BROKER_CONFIG => row(Change, UPDATE, &[Cluster], admin_settings::update_broker_config).for_any_replica(),

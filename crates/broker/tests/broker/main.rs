@@ -5,6 +5,7 @@ mod administration;
 mod backlog;
 mod client_calls;
 mod clients;
+mod cold_cache;
 mod copied_deletions;
 mod counters;
 mod delays;

@@ -101,6 +101,10 @@ impl File for Handle {
         self.world.lock().may_have_data(self, offset)
     }
 
+    fn is_cached(&self, offset: u64) -> bool {
+        self.world.lock().is_cached(self.inode, offset)
+    }
+
     fn sync_file_system(&self) -> io::Result<bool> {
         self.before.run(Operation::Sync, &self.path);
         self.world.lock().sync_everything(self).map(|()| true)

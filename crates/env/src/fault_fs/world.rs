@@ -10,10 +10,11 @@ use std::sync::atomic::Ordering;
 
 use super::handle::Handle;
 use super::{Fault, FaultFs, Operation};
-use crate::Clock;
 use crate::fs::{DirEntry, DiskSpace, DriveId, Metadata, OpenMode, WriteMap};
+use crate::{Clock, event_loop};
 
 const SECTOR: usize = 512;
+const PAGE: usize = 4096;
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
@@ -41,6 +42,8 @@ pub(super) struct World {
     pub(super) disk_space: Option<DiskSpace>,
     pub(super) measured_dirs: Vec<PathBuf>,
     pub(super) clock: Option<Arc<dyn Clock>>,
+    /// The files of which an event loop has read an evicted page.
+    pub(super) read_cold_on_event_loops: BTreeSet<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +92,8 @@ struct Inode {
     allocated_since_sync: BTreeSet<usize>,
     /// How many write-backs failed. Each handle reports a failure once.
     failed_write_backs: u64,
+    /// The pages that have left the cache, and were neither read nor written since.
+    evicted: BTreeSet<usize>,
     modified_ms: i64,
 }
 
@@ -130,6 +135,7 @@ impl Default for World {
             disk_space: None,
             measured_dirs: Vec::new(),
             clock: None,
+            read_cold_on_event_loops: BTreeSet::new(),
         }
     }
 }
@@ -386,7 +392,22 @@ impl World {
         let from = (offset as usize).min(content.len());
         let read = wanted.min(content.len() - from);
         buffer[..read].copy_from_slice(&content[from..from + read]);
+        if self.inode(handle)?.cache(from..from + read) && event_loop::is_current() {
+            self.read_cold_on_event_loops.insert(handle.path.clone());
+        }
         Ok(read)
+    }
+
+    pub(super) fn is_cached(&self, inode: u64, offset: u64) -> bool {
+        self.inodes.get(&inode).is_none_or(|inode| !inode.evicted.contains(&(offset as usize / PAGE)))
+    }
+
+    pub(super) fn drop_caches(&mut self) {
+        for inode in self.inodes.values_mut() {
+            let is_clean =
+                |page: &usize| inode.dirty.range(page * PAGE / SECTOR..(page + 1) * PAGE / SECTOR).count() == 0;
+            inode.evicted = (0..inode.live.len().div_ceil(PAGE)).filter(is_clean).collect();
+        }
     }
 
     pub(super) fn write_at(&mut self, handle: &Handle, bytes: &[u8], offset: u64) -> io::Result<usize> {
@@ -407,6 +428,7 @@ impl World {
         }
         inode.live[offset..end].copy_from_slice(bytes);
         inode.touch(offset, end, now_ms);
+        inode.cache(offset..end);
     }
 
     /// How many of `len` bytes find room on the disk.
@@ -623,6 +645,7 @@ impl World {
             inode.power_cut(&mut random, self.whole_sectors);
         }
         self.kill_process();
+        self.drop_caches();
         self.free_bytes = None;
         self.disk_space = None;
         self.faults.clear();
@@ -665,6 +688,15 @@ impl fmt::Debug for Inode {
 }
 
 impl Inode {
+    /// Brings a range into the cache. Returns whether any of it was evicted.
+    fn cache(&mut self, range: Range<usize>) -> bool {
+        let before = self.evicted.len();
+        if before > 0 && !range.is_empty() {
+            (range.start / PAGE..range.end.div_ceil(PAGE)).for_each(|page| _ = self.evicted.remove(&page));
+        }
+        self.evicted.len() < before
+    }
+
     fn sync(&mut self) {
         self.leave_drive_cache();
         self.allocated_since_sync.clear();

@@ -18,6 +18,7 @@ use rocketmq_log::LogReader;
 
 use crate::StoreError;
 use crate::archive::{Archive, Description, Listed};
+use crate::cold::ColdReads;
 use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::integrity::Integrity;
@@ -85,6 +86,7 @@ impl std::fmt::Display for RemovalCause {
 pub(crate) struct History {
     log: LogReader,
     pub(crate) integrity: Integrity,
+    pub(crate) cold: ColdReads,
     queues: Arc<Queues>,
     deleted_topics: Arc<DeletedTopics>,
     pub(crate) archive: Archive,
@@ -143,6 +145,7 @@ impl History {
             expiry,
             read_offsets,
             removals,
+            cold: ColdReads::default(),
             rescued,
             ledger,
         };

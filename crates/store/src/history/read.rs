@@ -43,7 +43,7 @@ impl History {
             if get.offset < archive_end {
                 return self.archive.get(&self.integrity.findings, queue, get, scan_end, result, each);
             }
-            let result = read::get(&self.integrity, queue, get, scan_end, result, &mut each)?;
+            let result = read::get(&self.integrity, &self.cold, queue, get, scan_end, result, &mut each)?;
             // Otherwise the messages have moved to the archive during the read.
             if result.count > 0 || queue.archive_end() == archive_end {
                 return Ok(result);
@@ -93,7 +93,8 @@ impl History {
         }
         if offset >= queue.archive_end()
             && let Some(unit) = queue.unit_at(offset)?
-            && let Some(store_timestamp) = self.integrity.checker().time_of((queue, offset), unit)?
+            && let Some(store_timestamp) =
+                read::time_of(&self.cold, &mut self.integrity.checker(), (queue, offset), unit)?
         {
             return Ok(Some(Stamp { physical_offset: unit.physical_offset, store_timestamp }));
         }
@@ -110,7 +111,7 @@ impl History {
         let is_reached =
             |stored: i64| if boundary == Boundary::Lower { stored >= timestamp } else { stored > timestamp };
         // The log first: what leaves it meanwhile is in the archive by then.
-        let mut first = read::first_by_time(&self.integrity, queue, is_reached)?;
+        let mut first = read::first_by_time(&self.integrity, &self.cold, queue, is_reached)?;
         if queue.archive_end() > 0 {
             let archived =
                 self.archive.first_where(queue.topic(), queue.queue_id(), |it| is_reached(it.store_timestamp));
@@ -181,9 +182,12 @@ impl History {
             out.extend_from_slice(if is_readable { record.record } else { &[] });
             is_readable
         };
-        if let Some(is_readable) = self.integrity.with_record(&mut self.integrity.checker(), offset, &mut copy)? {
+        let mut checker = self.integrity.checker();
+        self.cold.before_record(&mut checker, offset)?;
+        if let Some(is_readable) = self.integrity.with_record(&mut checker, offset, &mut copy)? {
             return Ok(is_readable);
         }
+        drop(checker);
         let mut archived = Vec::new();
         Ok(offset < self.log_start()
             && self.archive.record_at(&self.integrity.findings, offset, &mut archived)?

@@ -409,6 +409,16 @@ impl Slots<'_> {
         self.cursor.prefetch(slot_of(position), SLOT_BYTES as usize);
     }
 
+    /// See [`Cursor::is_cached`].
+    pub(crate) fn is_cached(&mut self, position: u64) -> bool {
+        !self.valid.contains(&slot_of(position)) || self.cursor.is_cached(slot_of(position))
+    }
+
+    /// Requests those of the records at these positions; see [`Cursor::request`].
+    pub(crate) fn request(&mut self, positions: impl IntoIterator<Item = u64>) {
+        self.cursor.request(positions.into_iter().map(slot_of).map(|at| at..at + SLOT_BYTES));
+    }
+
     /// Whether a record has a trustworthy checksum, and that is another.
     pub(crate) fn contradict(&mut self, record: &RecordParts<'_>) -> Result<bool, LogError> {
         let position = record.physical_offset() as u64;

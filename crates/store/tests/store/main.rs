@@ -6,6 +6,8 @@ mod common;
 
 mod archive;
 mod call_failures;
+#[cfg(target_os = "linux")]
+mod cold;
 mod damage;
 mod damaged_start;
 mod ext;

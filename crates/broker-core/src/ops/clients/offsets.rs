@@ -11,6 +11,7 @@ use crate::context::Core;
 use crate::error::store_error;
 use crate::group::QueueOf;
 pub use crate::group::crashes::Crashes;
+use crate::lanes::blocking::check_may_read_queue;
 use crate::limits;
 pub use crate::meta::finished::Finished;
 use crate::meta::journal::Key;
@@ -55,6 +56,7 @@ pub(crate) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Resul
     if core.store.is_archived(topic, queue_id, 0) {
         return Ok(false);
     }
+    check_may_read_queue(&core.store, topic, queue_id, 0)?;
     let is_in_memory = |first: &QueueEntry| {
         MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
     };

@@ -13,7 +13,7 @@ use super::{PopRequest, Popped, blocked_for, look, pop_once, vouch_for};
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::{Fate, Returned, retries};
-use crate::ops::backlog::{check_may_block, is_old, is_topic_archived, recent_from};
+use crate::ops::backlog::{check_may_block, is_old, is_topic_archived, would_block};
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::quotas::reads::{self, Reader};
 use crate::ops::verdict::check_empty;
@@ -38,11 +38,14 @@ pub fn pop_or_hold(
         hold(core, request, Respond::Pop(later())).slow_down(core, turn);
         return Ok(None);
     }
-    if pops_archive(core, &request) || is_group_behind(core, &request.group, request.topic()) {
+    // Such a group's other pops may hold its lock while they wait for the disk.
+    let is_behind = pops_archive(core, &request) || is_group_behind(core, &request.group, request.topic());
+    let outcome = if is_behind { None } else { Some(pop_once(core, &request, records)) };
+    let Some(outcome) = outcome.filter(|outcome| !would_block(outcome)) else {
         hold(core, request, Respond::Pop(later())).read_in_background(core);
         return Ok(None);
-    }
-    let (popped, ticket) = pop_once(core, &request, records)?;
+    };
+    let (popped, ticket) = outcome?;
     if popped.messages.is_empty() && !request.wait.is_zero() {
         check_room(core, &request, true)?;
         hold(core, request, Respond::Pop(later())).wait(core);
@@ -110,7 +113,7 @@ fn pops_archive(core: &Core, request: &PopRequest) -> bool {
 
 /// Whether a group's next message is old in the queue of a topic where it has the largest lag.
 fn is_group_behind(core: &Core, group: &str, topic: &str) -> bool {
-    let Some(selected) = core.meta.topics.select(topic).filter(|_| recent_from(core) > 0) else { return false };
+    let Some(selected) = core.meta.topics.select(topic) else { return false };
     let lag = |(queue_id, offset): (i32, i64)| {
         let (_, max) = core.store.offsets(&*selected.queue(&core.store, queue_id).ok()?);
         (offset < max).then_some((max - offset, queue_id, offset))
@@ -220,7 +223,7 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
             // A notification cannot move past what its filter skips, so any message after that may be the one to wait
             // for.
             let hidden = |offset| {
-                if core.store.is_archived(name, queue_id, offset) {
+                if is_old(core, name, queue_id, offset) {
                     return Ok(false);
                 }
                 let entries = core.store.entries(name, queue_id, offset, 1).map_err(store_error)?;

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use rocketmq_auth::Actions;
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_env::Unparker;
+use rocketmq_env::{Unparker, event_loop};
 use rocketmq_store::{GetResult, GetStatus};
 
 pub use self::check::PopRequest;
 use self::check::{CheckedPop, PopTopic, check_pop};
 use super::access::authorize_retries;
+use super::backlog::{check_may_block, is_old};
 use super::clients::offsets::starts_in_memory;
 use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
@@ -309,6 +310,10 @@ impl<'a> Reading<'a> {
                 && priority.is_none_or(|priority| priority >= self.request.min_priority);
             if offset < max && is_wanted && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
             {
+                // Nothing is taken before all queues are read, so another thread can begin again.
+                if event_loop::is_current() && is_old(self.core, topic.topic.name(), queue_id, offset) {
+                    check_may_block()?;
+                }
                 offset = self.read_queue(topic, queue_id, offset)?;
             }
             if offset < max {
