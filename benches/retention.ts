@@ -4,12 +4,12 @@
  * Before each read the files are dropped from the page cache with GNU `dd`, so it needs a TMPDIR on a disk.
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { TemporaryDirectory } from '../__test__/support/owned.js'
 import { until } from '../__test__/support/until.js'
 import { Admin, Producer, PushConsumer, type Server, VirtualClock, startServer } from '../ts/index.js'
+import { dropFromCache } from './page-cache.js'
 import { roundsOption } from './runner/options.js'
 import type { Run } from './runner/run.js'
 import type { Scenario } from './runner/scenario.js'
@@ -62,13 +62,6 @@ async function archive(run: Run, dataDir: string): Promise<void> {
   run.note(
     `Copied and deleted ${Math.round(last / MIB)} MiB of log in ${((performance.now() - began) / 1000).toFixed(1)} s`
   )
-}
-
-function dropFromCache(dataDir: string): void {
-  for (const entry of readdirSync(dataDir, { recursive: true, withFileTypes: true }).filter(each => each.isFile())) {
-    const file = join(entry.parentPath, entry.name)
-    execFileSync('dd', [`of=${file}`, 'oflag=nocache', 'conv=notrunc,fdatasync', 'count=0', 'status=none'])
-  }
 }
 
 /** From the first message to the last, with a new group. */

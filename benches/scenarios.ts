@@ -1,6 +1,7 @@
 import { backup } from './backup.js'
 import { clusterScenario } from './cluster.js'
 import { deduplication } from './deduplication.js'
+import { cold } from './e2e/cold/scenario.js'
 import { compare } from './e2e/compare/scenario.js'
 import { drain } from './e2e/drain/scenario.js'
 import { memory } from './e2e/memory.js'
@@ -37,6 +38,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   production,
   replicated,
   drain,
+  cold,
   store,
   pairs,
   secure,

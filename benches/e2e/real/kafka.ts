@@ -55,9 +55,10 @@ export async function startKafkaNode(
   ports: readonly number[],
   properties: BrokerProperties,
   owned: AsyncDisposable[]
-): Promise<{ pid: number; address: string; free(): Promise<void> }> {
+): Promise<{ pid: number; address: string; logDirectory: string; free(): Promise<void> }> {
   const home = new TemporaryDirectory()
   const address = `127.0.0.1:${port}`
+  const logDirectory = join(home.path, 'log')
   const config = writeProperties(join(home.path, 'server.properties'), {
     'process.roles': 'broker,controller',
     'node.id': ports.indexOf(port),
@@ -66,7 +67,7 @@ export async function startKafkaNode(
     'inter.broker.listener.name': 'BROKER',
     'listener.security.protocol.map': 'BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT',
     listeners: `BROKER://${address},CONTROLLER://127.0.0.1:${port + 1}`,
-    'log.dirs': join(home.path, 'log'),
+    'log.dirs': logDirectory,
     'num.partitions': 4,
     ...SURVIVES_PAUSES,
     ...properties
@@ -79,12 +80,12 @@ export async function startKafkaNode(
   }
   await until('Kafka listens', () => !node.running || listens(), { timeoutMs: 120_000 })
   if (!node.running) throw new Error(`Kafka left:\n${node.output}`)
-  return { pid: node.pid, address, free: async () => freeSegments(join(home.path, 'log')) }
+  return { pid: node.pid, address, logDirectory, free: async () => freeSegments(logDirectory) }
 }
 
 /** Starts a single node with default settings. */
 export async function startKafka(classPath: string) {
   const [port, owned] = [await freePort(), [] as AsyncDisposable[]]
-  const { pid, address, free } = await startKafkaNode(classPath, port, [port], SINGLE_NODE, owned)
-  return { pids: [pid], address, free, [Symbol.asyncDispose]: async () => owned[0]![Symbol.asyncDispose]() }
+  const { pid, ...node } = await startKafkaNode(classPath, port, [port], SINGLE_NODE, owned)
+  return { pids: [pid], ...node, [Symbol.asyncDispose]: async () => owned[0]![Symbol.asyncDispose]() }
 }
