@@ -19,6 +19,7 @@ use super::deferred::respond_when_written;
 
 pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let fields = header(request)?;
+    ops::clients::offsets::check_may_query(core, &fields)?;
     let taken = ops::clients::offsets::take_queue(core, &fields);
     let found = ops::clients::offsets::query(core, &fields);
     let head = match &found {

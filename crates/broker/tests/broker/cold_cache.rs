@@ -37,6 +37,7 @@ fn no_event_loop_reads_an_evicted_message() {
         (POP_MESSAGE, pop_fields(&[("consumerGroup", "Last"), ("initMode", "1")])),
         (NOTIFICATION, pop_fields(&[("consumerGroup", "Notified")])),
         (QUERY_CONSUMER_OFFSET, and(&[])),
+        (QUERY_CONSUMER_OFFSET, and(&[("take", "true")])),
         (SEARCH_OFFSET_BY_TIMESTAMP, and(&[("timestamp", "1")])),
         (GET_EARLIEST_MSG_STORETIME, and(&[])),
         (QUERY_CONSUME_QUEUE, vec![("topic", "T"), ("queueId", "0"), ("index", "0"), ("count", "3")]),

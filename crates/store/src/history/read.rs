@@ -79,6 +79,10 @@ impl History {
     ) -> Result<Vec<QueueEntry>, StoreError> {
         let entries = self.entries(queue, offset, max_count)?;
         let (mut checker, archive_end) = (self.integrity.checker(), queue.archive_end());
+        // The checksums of many entries are worth a wide read.
+        if let [only] = &entries[..] {
+            self.cold.before_record(&mut checker, only.physical_offset)?;
+        }
         for entry in entries.iter().filter(|entry| entry.queue_offset >= archive_end) {
             self.integrity.check_entry(&mut checker, queue, entry)?;
         }

@@ -22,6 +22,15 @@ use crate::persist::Written;
 static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> =
     LazyLock::new(|| i64::try_from(rocketmq_env::memory_bytes()? / 5 * 2).ok());
 
+/// Fails on an event loop if [`query`] may have to read the disk. It has to precede [`take_queue`], which must not be
+/// repeated.
+pub fn check_may_query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Result<(), Refusal> {
+    if core.meta.offsets.query(&request.consumer_group, &request.topic, request.queue_id).is_some() {
+        return Ok(());
+    }
+    check_may_read_queue(&core.store, &request.topic, request.queue_id, 0)
+}
+
 /// Where a group continues in a queue. Without an offset the consumer decides, unless the queue is empty or young.
 pub fn query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Result<i64, Refusal> {
     let (group, topic) = (&*request.consumer_group, &*request.topic);
@@ -56,7 +65,6 @@ pub(crate) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Resul
     if core.store.is_archived(topic, queue_id, 0) {
         return Ok(false);
     }
-    check_may_read_queue(&core.store, topic, queue_id, 0)?;
     let is_in_memory = |first: &QueueEntry| {
         MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
     };

@@ -26,6 +26,7 @@ use crate::error::store_error;
 use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
 use crate::group::{ReadFilter, attempts, skips};
+use crate::lanes::blocking::check_may_read_queue;
 use crate::message::origin::Origin;
 use crate::meta::offsets::Offsets;
 use crate::meta::order_info::OrderInfo;
@@ -335,6 +336,7 @@ impl<'a> Reading<'a> {
         }
         let first_offset = |queue_id| {
             let (min, max) = store.offsets(&*topic.queue(store, queue_id).map_err(store_error)?);
+            check_may_read_queue(store, name, queue_id, 0)?;
             let is_young = min == 0 && starts_in_memory(self.core, name, queue_id)?;
             // Apache's broker includes the last message, so that one sent just before the first pop is not missed.
             Ok((queue_id, if is_young { 0 } else { min.max(max - 1) }))
