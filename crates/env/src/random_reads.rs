@@ -11,9 +11,6 @@ const READS_BEFORE_RELEASE: usize = 256;
 
 /// A mapping whose reads can fail, see [`File::map_guarded`].
 pub trait FallibleMap: Send + Sync + std::fmt::Debug {
-    /// Whether it may be read now. It takes a system call to know.
-    fn is_guarded(&self) -> bool;
-
     /// Fills `buffer` from `offset`. If it returns false, the file has to be read instead.
     fn read(&self, buffer: &mut [u8], offset: u64) -> bool;
 
@@ -25,29 +22,27 @@ pub trait FallibleMap: Send + Sync + std::fmt::Debug {
 #[derive(Debug)]
 pub struct RandomReads {
     file: Arc<dyn File>,
-    /// Created by the first reader.
+    /// Created by the first read.
     map: OnceLock<Option<Box<dyn FallibleMap>>>,
     reads: AtomicUsize,
 }
 
 impl RandomReads {
-    /// It takes no memory before its first reader.
+    /// It takes no memory before its first read.
     pub fn new(file: Arc<dyn File>) -> Self {
         Self { file, map: OnceLock::new(), reads: AtomicUsize::new(0) }
     }
 
-    /// A function like [`File::read_exact_at`], for a few reads in a row. It must not be kept.
-    pub fn reader(&self) -> impl Fn(&mut [u8], u64) -> io::Result<()> {
+    /// As [`File::read_exact_at`].
+    pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         // A file that cannot be mapped can still be read.
         let map = self.map.get_or_init(|| self.file.map_guarded().unwrap_or(None));
-        let map = map.as_deref().filter(|map| map.is_guarded());
-        move |buffer, offset| {
-            if map.is_some_and(|map| map.read(buffer, offset)) {
-                self.reads.fetch_add(1, Ordering::Relaxed);
-                return Ok(());
-            }
-            self.file.read_exact_at(buffer, offset)
+        if !map.as_ref().is_some_and(|map| map.read(buffer, offset)) {
+            return self.file.read_exact_at(buffer, offset);
         }
+        // The count may miss a read of another thread, which costs less than an atomic addition.
+        self.reads.store(self.reads.load(Ordering::Relaxed).saturating_add(1), Ordering::Relaxed);
+        Ok(())
     }
 
     /// Releases the mapped pages after many reads, so that resident memory does not include every page ever read.

@@ -4,7 +4,6 @@
 //! it is full or the store closes. Its slots are kept in memory and written once at that point; items are written in
 //! large batches. This replaces a random page read and write per key with sequential writes.
 
-use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 use std::ptr;
 use std::sync::Arc;
@@ -189,9 +188,8 @@ impl ActiveFile {
 
     pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {
         let last = self.slots.get(self.file.layout.slot_of(search.hash) as usize).copied().unwrap_or(0);
-        let read = LazyCell::new(|| self.file.reads.reader());
         search.run(&self.file.header, last, |number| {
-            self.item_in_tail(number).map_or_else(|| self.file.item_by(&*read, number), Ok)
+            self.item_in_tail(number).map_or_else(|| self.file.searched_item(number), Ok)
         })
     }
 

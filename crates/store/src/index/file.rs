@@ -68,9 +68,14 @@ impl IndexFile {
     }
 
     pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {
-        let read = self.reads.reader();
-        let last = self.slot_by(&read, self.layout.slot_of(search.hash))?;
-        search.run(&self.header, last, |number| self.item_by(&read, number))
+        let slot = self.layout.slot_of(search.hash);
+        let last = self.slot_by(|bytes, offset| self.reads.read_exact_at(bytes, offset), slot)?;
+        search.run(&self.header, last, |number| self.searched_item(number))
+    }
+
+    /// As [`item`](Self::item), through the mapping.
+    pub(super) fn searched_item(&self, number: u32) -> Result<Item, LogError> {
+        self.item_by(|bytes, offset| self.reads.read_exact_at(bytes, offset), number)
     }
 
     pub(super) fn slot(&self, slot: u32) -> Result<u32, LogError> {
@@ -87,11 +92,7 @@ impl IndexFile {
         Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
     }
 
-    pub(super) fn item_by(
-        &self,
-        read: impl Fn(&mut [u8], u64) -> io::Result<()>,
-        number: u32,
-    ) -> Result<Item, LogError> {
+    fn item_by(&self, read: impl Fn(&mut [u8], u64) -> io::Result<()>, number: u32) -> Result<Item, LogError> {
         let (mut bytes, offset) = ([0; ITEM_BYTES], self.layout.item_position(number));
         read(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
         Ok(Item::decode(&bytes))
