@@ -1,10 +1,12 @@
 /** `MessageStore` from JavaScript beside Apache's `DefaultMessageStore` from Java, each on one thread. */
+import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import { PEER_JVM_FLAGS, PEER_VERSION, peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
 import { LineProcess } from '../../__test__/support/line-process.js'
 import { TemporaryDirectory } from '../../__test__/support/owned.js'
 import { repositoryRoot } from '../../__test__/support/repository.js'
 import { checkRoom } from '../e2e/disk.js'
+import { smallOrders } from '../e2e/real/messages.js'
 import { APACHE_BROKER_HEAP } from '../e2e/servers.js'
 import { roundsOption, secondsOption, warmupOption } from '../runner/options.js'
 import type { Run } from '../runner/run.js'
@@ -20,29 +22,43 @@ const WINDOW_SECONDS = 1
 
 interface Operation {
   readonly name: string
-  readonly op: 'append' | 'read' | 'lookUp'
+  readonly op: 'append' | 'read' | 'readFields' | 'lookUp'
   readonly request: object
 }
 
-const appends = (name: string, bodyBytes: number, batch: number): Operation => ({
+/** The JSON of the messages, by its size. Both stores get the same. */
+type Bodies = Readonly<Record<'small' | 'large', readonly string[]>>
+
+function newBodies(): Bodies {
+  const large = smallOrders().map(String)
+  // These have 128 bytes.
+  const small = large.map(() =>
+    JSON.stringify({ id: randomUUID(), customer: randomUUID(), status: 'waiting to ship', n: 1 })
+  )
+  return { small, large }
+}
+
+const appends = (name: string, bodies: keyof Bodies, batch: number): Operation => ({
   name,
   op: 'append',
-  request: { ...UNLIMITED, topic: 'Appended', bodyBytes, batch }
+  request: { ...UNLIMITED, topic: 'Appended', bodies, batch }
 })
-const SMALL_APPENDS = appends('append, 128 bytes', 128, 1)
-const SMALL_BATCHES = appends('append, 128 bytes, batches of 32', 128, 32)
+const SMALL_APPENDS = appends('append, 128 bytes', 'small', 1)
+const SMALL_BATCHES = appends('append, 128 bytes, batches of 32', 'small', 32)
 const READS: Operation = { name: 'read, 1 KiB, 32 at a time', op: 'read', request: STORED }
+const FIELD_READS: Operation = { name: 'read with id, tag, key and a property', op: 'readFields', request: STORED }
 const LOOKUPS: Operation = { name: 'lookup by key', op: 'lookUp', request: STORED }
 const OPERATIONS = [
   SMALL_APPENDS,
   SMALL_BATCHES,
-  appends('append, 1 KiB', 1_024, 1),
-  appends('append, 1 KiB, batches of 32', 1_024, 32),
+  appends('append, 1 KiB', 'large', 1),
+  appends('append, 1 KiB, batches of 32', 'large', 32),
   READS,
+  FIELD_READS,
   LOOKUPS
 ]
 /** Large bodies run the same code, and would fill the page cache. */
-const WARM_UPS = [SMALL_APPENDS, SMALL_BATCHES, READS, LOOKUPS]
+const WARM_UPS = [SMALL_APPENDS, SMALL_BATCHES, READS, FIELD_READS, LOOKUPS]
 
 interface Outcome {
   readonly count: number
@@ -62,20 +78,21 @@ async function rateOf(store: LineProcess, { op, request }: Operation, seconds: n
   return outcome.count / outcome.seconds
 }
 
-async function openAndFill(store: LineProcess, count: number, batch: number): Promise<number> {
+async function openAndFill(store: LineProcess, bodies: Bodies, count: number, batch: number): Promise<number> {
+  for (const [name, texts] of Object.entries(bodies)) await store.ask('keepBodies', { name, texts })
   await store.ask('open')
-  const request = { ...UNLIMITED, topic: STORED.topic, count, bodyBytes: 1_024, batch }
+  const request = { ...UNLIMITED, topic: STORED.topic, count, bodies: 'large', batch }
   return (await store.ask<Outcome>('append', request)).count
 }
 
-function systemOf(run: Run, title: string, launch: Launch, isJvm: boolean): System<Started> {
+function systemOf(run: Run, title: string, launch: Launch, bodies: Bodies, isJvm: boolean): System<Started> {
   return {
     title,
     async start(owned) {
       const directory = new TemporaryDirectory()
       const store = launch(directory.path)
       owned.push({ [Symbol.asyncDispose]: async () => directory[Symbol.dispose]() }, store)
-      await openAndFill(store, STORED.count, 1)
+      await openAndFill(store, bodies, STORED.count, 1)
       for (const operation of WARM_UPS) {
         const window = (seconds: number) => rateOf(store, operation, seconds)
         await (isJvm ? run.warmUp(`${title} (${operation.name})`, window, WINDOW_SECONDS) : window(WINDOW_SECONDS))
@@ -99,10 +116,10 @@ function measurementOf({ options }: Run, operation: Operation): Measurement<Star
 }
 
 /** Fills a new store, kills its process, and opens the store in another. */
-async function recover(launch: Launch, mebibytes: number): Promise<Figures> {
+async function recover(launch: Launch, bodies: Bodies, mebibytes: number): Promise<Figures> {
   using directory = new TemporaryDirectory()
   await using killed = launch(directory.path)
-  const stored = await openAndFill(killed, mebibytes * 1_024, 32)
+  const stored = await openAndFill(killed, bodies, mebibytes * 1_024, 32)
   await killed[Symbol.asyncDispose]()
   await using restarted = launch(directory.path)
   const { seconds } = await restarted.ask<Outcome>('open')
@@ -120,15 +137,20 @@ async function compareStores(run: Run): Promise<void> {
     const flags = [...APACHE_BROKER_HEAP, ...PEER_JVM_FLAGS, `-Duser.home=${directory}`]
     return new LineProcess("Apache's store", 'java', [...flags, '-cp', classPath, 'StoreProcess', directory])
   }
+  const bodies = newBodies()
   const mebibytes = run.options.number('restart')
   run.note(`Apache RocketMQ ${PEER_VERSION}. Both stores flush asynchronously.`)
+  run.note('A message has JSON, a key, a tag and three properties.')
   run.note('Appends end when the index has their last key. Reads and lookups return messages with their bodies.')
   run.note('Recovery is timed in a new process, without the start of Node.js or of the JVM.')
   await run.measure({
-    systems: [systemOf(run, 'MessageStore', ours, false), systemOf(run, 'DefaultMessageStore', apaches, true)],
+    systems: [
+      systemOf(run, 'MessageStore', ours, bodies, false),
+      systemOf(run, 'DefaultMessageStore', apaches, bodies, true)
+    ],
     measurements: [
       ...OPERATIONS.map(operation => measurementOf(run, operation)),
-      { name: `recovery after a kill, ${mebibytes} MiB`, measure: ({ launch }) => recover(launch, mebibytes) }
+      { name: `recovery after a kill, ${mebibytes} MiB`, measure: ({ launch }) => recover(launch, bodies, mebibytes) }
     ]
   })
 }

@@ -1,12 +1,14 @@
 /** Our `MessageStore` as a load; StoreProcess.java is the same for Apache's. Arguments: DIRECTORY. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { MessageStore, type StoreMessage } from '../../ts/index.js'
+import { type MessageExt, MessageStore, type StoreMessage } from '../../ts/index.js'
+import { keyOf, propertiesOf, tagOf } from '../e2e/real/messages.js'
 import { serveRequests } from '../e2e/serve-requests.js'
 
 /** It ends after `count` messages or after `seconds`, whichever comes first. */
 export interface Append {
   readonly topic: string
-  readonly bodyBytes: number
+  /** The name of the bodies. */
+  readonly bodies: string
   readonly batch: number
   readonly count: number
   readonly seconds: number
@@ -21,8 +23,9 @@ export interface Read {
 
 type Request =
   | { readonly op: 'open' }
+  | { readonly op: 'keepBodies'; readonly name: string; readonly texts: readonly string[] }
   | ({ readonly op: 'append' } & Append)
-  | ({ readonly op: 'read' | 'lookUp' } & Read)
+  | ({ readonly op: 'read' | 'readFields' | 'lookUp' } & Read)
   | { readonly op: 'count'; readonly topic: string }
 
 const QUEUES = 4
@@ -32,13 +35,17 @@ const KEY_STRIDE = 7_919
 
 let store: MessageStore
 let appended = 0
+const bodiesByName = new Map<string, Buffer[]>()
 
 /** Resolves with the number of messages, once the index has the last one. */
-async function append({ topic, bodyBytes, batch, count, seconds }: Append): Promise<number> {
-  const body = Buffer.alloc(bodyBytes, 'x')
+async function append({ topic, bodies, batch, count, seconds }: Append): Promise<number> {
+  const pool = bodiesByName.get(bodies)!
   const first = appended
   const end = performance.now() + seconds * 1_000
-  const next = (queueId: number): StoreMessage => ({ topic, queueId, body, keys: `k${appended++}` })
+  const next = (queueId: number): StoreMessage => {
+    const n = appended++
+    return { topic, queueId, body: pool[n % pool.length]!, tags: tagOf(n), keys: keyOf(n), properties: propertiesOf(n) }
+  }
   for (let call = 0; call * batch < count && performance.now() < end; call++) {
     const queueId = call % QUEUES
     if (batch === 1) {
@@ -49,18 +56,25 @@ async function append({ topic, bodyBytes, batch, count, seconds }: Append): Prom
     while (messages.length < batch) messages.push(next(queueId))
     await store.putBatch(messages)
   }
-  while (store.query({ topic, key: `k${appended - 1}` }).messages.length === 0) await pause(1)
+  while (store.query({ topic, key: keyOf(appended - 1) }).messages.length === 0) await pause(1)
   return appended - first
 }
 
-function read({ topic, count, seconds }: Read): number {
+const hasBody = (message: MessageExt): boolean => message.body.length > 0
+
+function hasFields(message: MessageExt): boolean {
+  return hasBody(message) && Boolean(message.msgId && message.tags && message.keys && message.getUserProperty('tenant'))
+}
+
+function read({ topic, count, seconds }: Read, isWhole: (message: MessageExt) => boolean): number {
   const end = performance.now() + seconds * 1_000
   const batchesOfQueue = Math.floor(count / QUEUES / READ_BATCH)
   let messages = 0
   for (let call = 0; performance.now() < end; call++) {
     const offset = (Math.floor(call / QUEUES) % batchesOfQueue) * READ_BATCH
-    for (const { body } of store.get({ topic, queueId: call % QUEUES, offset, maxCount: READ_BATCH }).messages) {
-      if (body.length > 0) messages++
+    for (const message of store.get({ topic, queueId: call % QUEUES, offset, maxCount: READ_BATCH }).messages) {
+      if (!isWhole(message)) throw new Error(`${message.toString()} is incomplete`)
+      messages++
     }
   }
   return messages
@@ -70,7 +84,7 @@ function lookUp({ topic, count, seconds }: Read): number {
   const end = performance.now() + seconds * 1_000
   let lookups = 0
   for (; performance.now() < end; lookups++) {
-    const key = `k${(lookups * KEY_STRIDE) % count}`
+    const key = keyOf((lookups * KEY_STRIDE) % count)
     const [message] = store.query({ topic, key }).messages
     if (!message?.body.length) throw new Error(`${key} was not found`)
   }
@@ -88,10 +102,18 @@ async function perform(request: Request): Promise<number> {
     case 'open':
       store = await MessageStore.open({ directory: process.argv[2]! })
       return 0
+    case 'keepBodies':
+      bodiesByName.set(
+        request.name,
+        request.texts.map(text => Buffer.from(text))
+      )
+      return 0
     case 'append':
       return append(request)
     case 'read':
-      return read(request)
+      return read(request, hasBody)
+    case 'readFields':
+      return read(request, hasFields)
     case 'lookUp':
       return lookUp(request)
     case 'count':

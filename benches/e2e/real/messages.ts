@@ -33,6 +33,11 @@ function poolOf(newBody: () => Buffer): Buffer[] {
   return Array.from({ length: Math.ceil(POOL_BYTES / newBody().length) }, newBody)
 }
 
+/** New orders of about 1 KiB of JSON. */
+export function smallOrders(): Buffer[] {
+  return poolOf(() => order(LINES.small))
+}
+
 /** The request for a row, with new bodies. */
 export function requestFor(row: Row): RowRequest {
   const lines = row.large ? LINES.large : LINES.small
