@@ -108,22 +108,14 @@ export declare class NativeMessageStore {
   findTopic(topic: string, queueId: number): number
   /** A function that stores the messages in the first `used` bytes, all or none, and overwrites them with offsets. */
   bindPut(): (messages: Buffer, used: number) => void
-  /**
-   * Writes a head and messages of a queue to `into` from `at` on, if there is room; returns how many bytes they are. What
-   * found no room is fetched by `take`.
-   */
-  get(topic: number, queueId: number, offsetLow: number, offsetHigh: number, maxCount: number, maxBytes: number, tags: Array<string> | undefined | null, into: Buffer, at: number): number
-  /** The same for records of the commit log from a position on; the head has the log's bounds. */
-  readLog(low: number, high: number, maxCount: number, maxBytes: number, into: Buffer, at: number): number
-  /** What the last read found no room for. */
-  take(into: Buffer, at: number): number
-  /** The record that begins at a position of the commit log, its body inflated. */
-  recordAt(low: number, high: number): Buffer | null
-  /**
-   * A function like `get`, for the newest messages with a key or unique key that were stored between two times. The
-   * head has the place and, as its minimum, the store time of the last indexed message; both are 0 without one.
-   */
-  bindQuery(): (topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number
+  /** A function that reads messages of a queue into slabs, from `at` on. It returns where they end in the last slab. */
+  bindGet(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, topic: number, queueId: number, offsetLow: number, offsetHigh: number, maxCount: number, maxBytes: number, tags: string[] | undefined) => number
+  /** The same for the newest messages with a key or unique key that were stored between two times. */
+  bindQuery(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, request: Buffer) => number
+  /** Reads records of the commit log from a position on, in the same way. The summary has only the next position. */
+  readLog(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, low: number, high: number, maxCount: number, maxBytes: number): number
+  /** Reads the record that begins at a position of the commit log, if one does. The summary is empty. */
+  recordAt(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, low: number, high: number): number
   /** The offset of a queue that a time stands for. */
   offsetByTime(topic: number, queueId: number, timestampMs: number, upper: boolean): bigint
   /** Offsets of one queue; null if there is no such queue. */

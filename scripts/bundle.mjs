@@ -57,7 +57,8 @@ const DEFERRED_BUILT_INS = new Set([
   'node:http',
   'node:https',
   'node:net',
-  'node:tls'
+  'node:tls',
+  'node:worker_threads'
 ])
 
 const RELATIVE_REQUIRE = /\brequire\(["'](\.[^"']+)["']\)/g

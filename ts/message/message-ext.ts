@@ -6,7 +6,7 @@ import { ProtocolError } from '../errors.js'
 import { type MessageFailure, decodeFailure, encodeFailure } from './failure.js'
 import { parsePriority } from './job-fields.js'
 import { type PlainMessage, plainMessage } from './plain-message.js'
-import { MessageConst, type Place, decodeProperties, findProperty } from './properties.js'
+import { MessageConst, decodeProperties, findProperty, isFindable } from './properties.js'
 import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
 import type { Parser } from './schema.js'
@@ -30,13 +30,13 @@ export interface ReceivedFrom {
   readonly topic?: string | undefined
   /** Set for a transaction check, whose record is no longer flagged as a half message. */
   readonly transactionCheck?: boolean
+  /** @internal Set if the records are in buffers so small that a body needs no copy. */
+  readonly bodiesAreViews?: boolean
 }
 
 const MAGIC_V2 = 0xdaa320ab | 0
 const SYS_FLAG = 36
 const BORN_HOST = 48
-/** From this length on, V8 makes a slice of a string a view, which keeps the whole string in memory. */
-const SHORTEST_STRING_VIEW = 13
 
 /**
  * A received or stored message. It is a view of the received buffer, and decodes its fields on access
@@ -55,7 +55,6 @@ export class MessageExt {
   #topic: string | undefined
   #body: Buffer | undefined
   #properties: ReadonlyMap<string, string> | undefined
-  #encodedProperties: string | undefined
   #parsedWith: Parser | undefined
   #consumerParser: Parser | undefined
   #redeliveries = 0
@@ -185,10 +184,18 @@ export class MessageExt {
     return this.#view.getInt32(this.#bodyLengthAt)
   }
 
-  /** The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take its whole response along. */
+  /**
+   * The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take its whole response
+   * along.
+   *
+   * A body from a `MessageStore` is a view of a buffer of at most 64 KiB, which it shares with other messages, and
+   * which cannot be transferred. Keeping or posting the body takes that buffer along; `Buffer.from(body)` makes a copy
+   * that does not. A larger message has a buffer of its own.
+   */
   get body(): Buffer {
     if (this.#body !== undefined) return this.#body
     const view = this.bodyView
+    if (this.#from.bodiesAreViews === true) return (this.#body = view)
     // It is quicker to ask the buffer for its length than its memory.
     return (this.#body = 2 * view.length <= this.#buffer.length ? copyOf(view) : withoutNeighbours(view))
   }
@@ -241,7 +248,7 @@ export class MessageExt {
   /** Returns a user or system property. */
   getProperty(name: string): string | undefined {
     const isOfResponse = name === MessageConst.MIN_OFFSET || name === MessageConst.MAX_OFFSET
-    return isOfResponse || typeof name !== 'string' ? this.properties.get(name) : this.#property(name)
+    return isOfResponse || !isFindable(name) ? this.properties.get(name) : this.#property(name)
   }
 
   /** Returns a user property. */
@@ -396,31 +403,23 @@ export class MessageExt {
   /** Reads one property that only the record can set; cheaper than decoding all of them. */
   #property(name: string): string | undefined {
     if (this.#properties !== undefined) return this.#properties.get(name)
-    const encoded = this.#propertiesText()
-    const value = findProperty(encoded, name)
-    if (value === undefined) return undefined
-    if (value.end - value.start < SHORTEST_STRING_VIEW) return encoded.slice(value.start, value.end)
-    // Applications keep ids for long, so a value gets memory of its own where its bytes are easy to find.
-    const { start, end } = this.#propertiesPlace()
-    if (encoded.length !== end - start) return encoded.slice(value.start, value.end)
-    return this.#buffer.toString(undefined, start + value.start, start + value.end)
+    const start = this.#propertiesAt()
+    const value = findProperty(this.#view, start, this.#propertiesEnd(start), name)
+    return value && this.#buffer.toString(undefined, value.start, value.end)
   }
 
-  #propertiesText(): string {
-    if (this.#encodedProperties !== undefined) return this.#encodedProperties
-    const { start, end } = this.#propertiesPlace()
-    return (this.#encodedProperties = this.#buffer.toString(undefined, start, end))
-  }
-
-  #propertiesPlace(): Place {
+  #propertiesAt(): number {
     const topicLengthAt = this.#topicLengthAt()
-    const lengthAt = topicLengthAt + this.#topicLengthBytes() + this.#topicLength(topicLengthAt)
-    const start = lengthAt + 2
-    return { start, end: start + this.#view.getInt16(lengthAt) }
+    return topicLengthAt + this.#topicLengthBytes() + this.#topicLength(topicLengthAt) + 2
+  }
+
+  #propertiesEnd(start: number): number {
+    return start + this.#view.getInt16(start - 2)
   }
 
   #decodeProperties(): Map<string, string> {
-    const properties = decodeProperties(this.#propertiesText())
+    const start = this.#propertiesAt()
+    const properties = decodeProperties(this.#buffer.toString(undefined, start, this.#propertiesEnd(start)))
     const { minOffset, maxOffset } = this.#from
     if (minOffset !== undefined) properties.set(MessageConst.MIN_OFFSET, minOffset.toString())
     if (maxOffset !== undefined) properties.set(MessageConst.MAX_OFFSET, maxOffset.toString())

@@ -168,19 +168,53 @@ export function decodeProperties(encoded: string): Map<string, string> {
   return properties
 }
 
-/** Where the value is that {@link decodeProperties} would return for this name. It is far cheaper than decoding all. */
-export function findProperty(encoded: string, name: string): Place | undefined {
-  let found: Place | undefined
-  // The search goes on after a match, because the last duplicate wins.
-  for (let at = name === '' ? -1 : encoded.indexOf(name); at >= 0;) {
-    let end = encoded.indexOf(PROPERTY_SEPARATOR, at)
-    if (end < 0) end = encoded.length
-    const start = at + name.length + 1
-    const beginsEntry = at === 0 || encoded[at - 1] === PROPERTY_SEPARATOR
-    if (beginsEntry && start < end && encoded.indexOf(NAME_VALUE_SEPARATOR, at) === start - 1) found = { start, end }
-    at = encoded.indexOf(name, end + 1)
+const NAME_END = NAME_VALUE_SEPARATOR.charCodeAt(0)
+const VALUE_END = PROPERTY_SEPARATOR.charCodeAt(0)
+
+/** Whether {@link findProperty} can look for a name: it is ASCII, not empty, and has no separator. */
+export function isFindable(name: string): boolean {
+  if (typeof name !== 'string' || name === '') return false
+  for (let at = 0; at < name.length; at++) {
+    const code = name.charCodeAt(at)
+    if (code <= VALUE_END || code > 0x7f) return false
   }
-  return found
+  return true
+}
+
+/**
+ * Where the value is that {@link decodeProperties} would return for a name that {@link isFindable}. It makes no string,
+ * and so is far cheaper.
+ *
+ * @param start and `end`: the range of the encoded properties in `bytes`
+ */
+export function findProperty(bytes: DataView, start: number, end: number, name: string): Place | undefined {
+  // From the back, because the last duplicate wins.
+  for (let entryEnd = end; entryEnd > start;) {
+    const entryStart = startOfEntry(bytes, start, entryEnd)
+    const valueStart = entryStart + name.length + 1
+    if (valueStart < entryEnd && hasName(bytes, entryStart, name)) return { start: valueStart, end: entryEnd }
+    entryEnd = entryStart - 1
+  }
+  return undefined
+}
+
+/** The position behind the last `VALUE_END` in a range, or its start. */
+function startOfEntry(bytes: DataView, start: number, end: number): number {
+  let at = end
+  for (; at - 4 >= start; at -= 4) {
+    // Four bytes at a time: a separator becomes zero, and then each zero byte alone gets its highest bit.
+    const word = bytes.getInt32(at - 4, true) ^ (VALUE_END * 0x01010101)
+    const separators = ~(((word & 0x7f7f7f7f) + 0x7f7f7f7f) | word | 0x7f7f7f7f)
+    if (separators !== 0) return at - (Math.clz32(separators) >> 3)
+  }
+  while (at > start && bytes.getUint8(at - 1) !== VALUE_END) at--
+  return at
+}
+
+function hasName(bytes: DataView, entryStart: number, name: string): boolean {
+  if (bytes.getUint8(entryStart + name.length) !== NAME_END) return false
+  for (let at = 0; at < name.length; at++) if (bytes.getUint8(entryStart + at) !== name.charCodeAt(at)) return false
+  return true
 }
 
 /** Whether a string is empty after Java's `trim()`, which strips characters up to U+0020 and no other whitespace. */

@@ -5,7 +5,7 @@ import { ClientStateError, ConfigError, InvalidArgumentError, StoreError, toErro
 import { mustYield, ownTurn } from '../event-loop.js'
 import { Fields } from '../message/fields.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
-import { MessageExt } from '../message/message-ext.js'
+import type { MessageExt } from '../message/message-ext.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
 import { type LongLike, toLong } from '../message/record.js'
 import { type NativeLock, type NativeMessageStore, type NativeStoredQueue, openMessageStore } from '../native.js'
@@ -23,9 +23,10 @@ import {
 import { filesUnder } from './files.js'
 import { FlushWaiter } from './flush-waiter.js'
 import { type Host, hostBytes, splitHost } from './host.js'
+import { writeLookup } from './lookup-writer.js'
 import { type MessageStoreOptions, STORE_OPTIONS, type StoreSettings } from './options.js'
 import { PutWriter } from './put-writer.js'
-import { FROM_STORE, type Read, type ReadResult, RecordReader } from './record-reader.js'
+import { type Read, type ReadResult, RecordReader } from './record-reader.js'
 import {
   GET_STATUSES,
   type GetMessageResult,
@@ -75,6 +76,7 @@ export class MessageStore {
   readonly readOnly: boolean
   readonly #native: NativeMessageStore
   readonly #put: ReturnType<NativeMessageStore['bindPut']>
+  readonly #get: ReturnType<NativeMessageStore['bindGet']>
   readonly #query: ReturnType<NativeMessageStore['bindQuery']>
   readonly #log: string
   readonly #logLock: NativeLock | undefined
@@ -83,7 +85,7 @@ export class MessageStore {
   readonly #syncFlushTimeoutMs: number
   /** Undefined while a put uses it: a getter of its message may put another one. */
   #writer: PutWriter | undefined = new PutWriter()
-  readonly #reader: RecordReader
+  readonly #reader = new RecordReader()
   readonly #flush: FlushWaiter
   /**
    * Topic handles. Per-queue handles would add an indirection, which is an extra memory access when there are many
@@ -106,8 +108,8 @@ export class MessageStore {
     this.#logLock = logLock
     this.#native = native
     this.#put = native.bindPut()
+    this.#get = native.bindGet()
     this.#query = native.bindQuery()
-    this.#reader = new RecordReader((into, at) => native.take(into, at))
     this.directory = settings.directory
     this.readOnly = settings.readOnly
     this.#host = hostBytes('storeHost', settings.storeHost)
@@ -247,9 +249,9 @@ export class MessageStore {
   }
 
   /**
-   * Reads messages from a queue, starting at an offset. They are views of a shared buffer, so `clone()` those that you
-   * keep. Compressed bodies are decompressed; if that fails, the message keeps its stored body and the `COMPRESSED` bit
-   * of its `sysFlag`.
+   * Reads messages from a queue, starting at an offset. They and their bodies are views of shared buffers, so `clone()`
+   * those that you keep. Compressed bodies are decompressed; if that fails, the message keeps its stored body and the
+   * `COMPRESSED` bit of its `sysFlag`.
    *
    * @throws InvalidArgumentError if the request is invalid
    * @throws StoreError if a file cannot be read or a record is corrupt
@@ -268,8 +270,8 @@ export class MessageStore {
       return { status: 'NO_MATCHED_LOGIC_QUEUE', messages: [], nextBeginOffset: zero, minOffset: zero, maxOffset: zero }
     }
     const [count, bytes] = [limit('maxCount', maxCount), limit('maxBytes', maxBytes)]
-    const { status, messages, next, min, max } = this.#read((into, at) =>
-      this.#native.get(number, queueId, low, high, count, bytes, tags, into, at)
+    const { status, messages, next, min, max } = this.#read((slab, at, nextSlab) =>
+      this.#get(slab, at, nextSlab, number, queueId, low, high, count, bytes, tags)
     )
     const result = {
       status: GET_STATUSES[status % DAMAGED]!,
@@ -286,8 +288,7 @@ export class MessageStore {
     this.#open()
     const { low, high } =
       typeof place === 'string' ? decodeOffsetMessageId(place).commitLogOffset : toLong('place', place)
-    const record = attempt(() => this.#native.recordAt(low, high))
-    return record === null ? undefined : new MessageExt(record, 0, FROM_STORE)
+    return this.#read((slab, at, nextSlab) => this.#native.recordAt(slab, at, nextSlab, low, high)).messages[0]
   }
 
   /**
@@ -308,8 +309,10 @@ export class MessageStore {
     if (typeof key !== 'string' || key === '') refuse('key', 'a non-empty string', key)
     checkTime('begin', begin)
     checkTime('end', end)
-    const count = limit('maxCount', maxCount)
-    const { messages, next, min } = this.#read((into, at) => this.#query(topic, key, count, begin, end, into, at))
+    const lookup = writeLookup(topic, key, limit('maxCount', maxCount), begin, end)
+    const found = this.#read((slab, at, nextSlab) => this.#query(slab, at, nextSlab, lookup))
+    const { messages, status: surplus, next, min } = found
+    if (messages.length > 1) messages.sort((a, b) => a.commitLogOffset.compare(b.commitLogOffset)).splice(0, surplus)
     return { messages, indexLastUpdateTimestamp: min.toNumber(), indexLastUpdatePhyOffset: next }
   }
 
@@ -389,7 +392,7 @@ export class MessageStore {
       this.#open()
       const { low, high } = position
       const { messages, next } = this.#read(
-        (into, at) => this.#native.readLog(low, high, ITERATION_COUNT, DEFAULT_BYTES, into, at),
+        (slab, at, nextSlab) => this.#native.readLog(slab, at, nextSlab, low, high, ITERATION_COUNT, DEFAULT_BYTES),
         isGiven
       )
       isGiven = false

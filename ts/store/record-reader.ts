@@ -1,9 +1,9 @@
+import { markAsUntransferable } from 'node:worker_threads'
 import Long from 'long'
-import { type MessageExt, type ReceivedFrom, viewOf, viewRecords } from '../message/message-ext.js'
+import { MessageExt, type ReceivedFrom, viewOf } from '../message/message-ext.js'
 
-/** Records of several reads share a buffer of this size; a retained message retains it. */
-const SLAB_BYTES = 256 * 1024
-const HEAD_BYTES = 32
+/** Consecutive records share a buffer of this size, also those of several reads. A kept message or body keeps it. */
+const SLAB_BYTES = 64 * 1024
 
 /** There is no broker, so no metadata is added to the stored records. */
 export const FROM_STORE: ReceivedFrom = {
@@ -11,10 +11,11 @@ export const FROM_STORE: ReceivedFrom = {
   offsetDelta: 0,
   minOffset: undefined,
   maxOffset: undefined,
-  retryTopic: undefined
+  retryTopic: undefined,
+  bodiesAreViews: true
 }
 
-/** The result of one read. */
+/** The messages of one read, and its summary. `crates/node/src/store_read.rs` says what the numbers mean. */
 export interface ReadResult {
   readonly status: number
   readonly messages: MessageExt[]
@@ -23,47 +24,55 @@ export interface ReadResult {
   readonly max: Long
 }
 
-/** Writes a header and records into the buffer at the position if they fit, and returns their length. */
-export type Read = (into: Buffer, at: number) => number
+/** Gets the end of the records in the current slab, and returns a slab with room for so many bytes. */
+type NextSlab = (end: number, bytes: number) => Buffer
 
-/** Provides buffer space for reads, and decodes their results. */
+/** Writes records from a position of a slab on, and then a summary. Returns where that begins in the last slab. */
+export type Read = (slab: Buffer, at: number, nextSlab: NextSlab) => number
+
+/** Provides the memory for reads, and decodes their results. */
 export class RecordReader {
-  #slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
+  #slab = Buffer.alloc(0)
   #view = viewOf(this.#slab)
+  /** The records before this position of the slab have their messages. */
   #used = 0
-  #lastBytes = 0
-  readonly #take: Read
-
-  /** @param take writes the result of a read that did not fit */
-  constructor(take: Read) {
-    this.#take = take
-  }
+  /** Those of the current read. */
+  #messages: MessageExt[] = []
 
   result(read: Read): ReadResult {
-    // A result that does not fit is copied twice more, and it is usually as large as the one before.
-    if (this.#lastBytes > this.#slab.length - this.#used) this.#newSlab(SLAB_BYTES)
-    const bytes = read(this.#slab, this.#used)
-    if (bytes > this.#slab.length - this.#used) {
-      this.#newSlab(Math.max(bytes, SLAB_BYTES))
-      this.#take(this.#slab, 0)
-    }
-    this.#lastBytes = bytes < SLAB_BYTES ? bytes : 0
-    const view = this.#view
-    const at = this.#used
-    this.#used = at + bytes
-    return {
-      status: view.getUint32(at, true),
-      messages: viewRecords(this.#slab, FROM_STORE, view, at + HEAD_BYTES, at + bytes),
-      next: longAt(view, at + 8),
-      min: longAt(view, at + 16),
-      max: longAt(view, at + 24)
+    try {
+      const end = read(this.#slab, this.#used, this.#nextSlab)
+      this.#viewUpTo(end)
+      const view = this.#view
+      return {
+        status: view.getUint32(end, true),
+        messages: this.#messages,
+        next: longAt(view, end + 8),
+        min: longAt(view, end + 16),
+        max: longAt(view, end + 24)
+      }
+    } finally {
+      this.#messages = []
     }
   }
 
-  #newSlab(bytes: number): void {
-    this.#slab = Buffer.allocUnsafeSlow(bytes)
-    this.#view = viewOf(this.#slab)
+  readonly #nextSlab: NextSlab = (end, bytes) => {
+    this.#viewUpTo(end)
+    const slab = Buffer.allocUnsafeSlow(Math.max(bytes, SLAB_BYTES))
+    // A transfer of one body would empty its neighbours. A larger record has none.
+    if (bytes <= SLAB_BYTES) markAsUntransferable(slab.buffer)
+    this.#slab = slab
+    this.#view = viewOf(slab)
     this.#used = 0
+    return slab
+  }
+
+  #viewUpTo(end: number): void {
+    const view = this.#view
+    for (let at = this.#used; at < end; at += view.getInt32(at)) {
+      this.#messages.push(new MessageExt(this.#slab, at, FROM_STORE, view))
+    }
+    this.#used = end
   }
 }
 

@@ -1,18 +1,24 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { InvalidArgumentError } from '../../../ts/errors.js'
+import { viewOf } from '../../../ts/message/message-ext.js'
 import {
   MAX_PROPERTIES_BYTES,
   checkPropertiesLength,
   decodeProperties,
   encodeProperty,
-  findProperty
+  findProperty,
+  isFindable
 } from '../../../ts/message/properties.js'
 import { golden, goldenLines } from '../../support/golden.js'
 
+/** As a message reads one. The bytes around the properties look like more of them. */
 function found(encoded: string, name: string): string | undefined {
-  const place = findProperty(encoded, name)
-  return place && encoded.slice(place.start, place.end)
+  if (!isFindable(name)) return decodeProperties(encoded).get(name)
+  const around = Buffer.from(`\u0002${name}\u0001outside\u0002`)
+  const bytes = Buffer.concat([around, Buffer.from(encoded), around])
+  const place = findProperty(viewOf(bytes), around.length, bytes.length - around.length, name)
+  return place && bytes.toString('utf8', place.start, place.end)
 }
 
 describe('properties', () => {
@@ -34,6 +40,16 @@ describe('properties', () => {
     }
     assert.equal(found(encoded, 'KEYS'), 'a\u0001KEYS\u0001b')
     assert.equal(found(encoded, 'TAGS'), 'B')
+  })
+
+  it('finds a property wherever its separators lie, also beside bytes that resemble them', () => {
+    // The bytes of Â begin with 0xC3 0x82.
+    const units = ['a', '\u0001', '\u0002', '\u0003', 'Â']
+    let texts = ['']
+    for (let length = 1; length <= 6; length++) {
+      texts = texts.flatMap(text => units.map(unit => text + unit))
+      for (const text of texts) assert.equal(found(text, 'a'), decodeProperties(text).get('a'), JSON.stringify(text))
+    }
   })
 
   it('writes what Java writes', () => {

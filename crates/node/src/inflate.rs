@@ -17,14 +17,6 @@ pub struct Bounds {
     pub enough_bytes: usize,
 }
 
-impl Bounds {
-    pub const ALL: Self = Self::until(usize::MAX);
-
-    pub const fn until(enough_bytes: usize) -> Self {
-        Self { max_body_bytes: MAX_BODY_BYTES, enough_bytes }
-    }
-}
-
 /// What [`inflate`] has appended, and what it has left.
 #[derive(Debug, Default)]
 pub struct Inflated<'a> {

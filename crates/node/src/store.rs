@@ -5,27 +5,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use napi::bindgen_prelude::{BigInt, Buffer, BufferSlice, Function};
+use napi::bindgen_prelude::{BigInt, BufferSlice, Function};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use rocketmq_codec::message::decode_record;
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_store::{
-    Boundary, FlushDiskType, FlushError, GetResult, HostAddr, MessageStore, PutBatch, QueueHandle, StoreConfig,
-    StoreError, TagFilter,
+    Boundary, FlushDiskType, FlushError, HostAddr, MessageStore, PutBatch, QueueHandle, StoreConfig, StoreError,
+    TagFilter,
 };
 
 use crate::failure::{failure, invalid};
 use crate::guard::{Promised, bound, guard_finalizer, promise};
-use crate::inflate::Bounds;
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
 use crate::store_put::{push_all, write_outcomes};
-use crate::store_read::{Reads, make_readable};
+use crate::store_read::{NextSlab, Read, look_up, summary_of};
 use crate::store_topics::Topics;
-
-/// A read ends early once its inflated bodies have this size, unless it has asked for more.
-const INFLATED_BYTES: usize = 4 * 1024 * 1024;
 
 /// No such topic.
 const NONE: u32 = u32::MAX;
@@ -73,7 +68,6 @@ pub struct NativeMessageStore {
     store: Arc<MessageStore>,
     host: HostAddr,
     topics: Arc<Mutex<Topics>>,
-    reads: Arc<Mutex<Reads>>,
 }
 
 guard_finalizer!(NativeMessageStore);
@@ -123,96 +117,88 @@ impl NativeMessageStore {
         })
     }
 
-    /// Writes a head and messages of a queue to `into` from `at` on, if there is room; returns how many bytes they are. What
-    /// found no room is fetched by `take`.
-    #[napi(catch_unwind)]
-    #[allow(clippy::too_many_arguments, reason = "an object would cost more than the read")]
-    pub fn get(
-        &self,
-        topic: u32,
-        queue_id: i32,
-        offset_low: i32,
-        offset_high: i32,
-        max_count: u32,
-        max_bytes: u32,
-        tags: Option<Vec<String>>,
-        mut into: BufferSlice<'_>,
-        at: u32,
-    ) -> Result<u32> {
-        let topics = self.topics.lock();
-        let topic = known(&topics, topic)?;
-        let filter = tags.map(|tags| TagFilter::exact(&tags));
-        let mut reads = self.reads.lock();
-        let mut read = reads.begin(&mut into, at);
-        let (offset, count, bytes) = (join(offset_low, offset_high), max_count as usize, max_bytes as usize);
-        let filter = filter.as_ref().map(|tags| tags as _);
-        let found = self.store.get_each(topic, queue_id, offset, count, bytes, filter, |parts| read.push(parts.record));
-        let found = found.map_err(|error| store_failure(&error))?;
-        // The records of a light queue have their offsets in another topic, so they cannot say where a shorter read would go on.
-        let has_own_offsets = decode_record(read.stored(), false).is_ok_and(|(record, _)| record.topic == topic);
-        let bounds = if has_own_offsets { Bounds::until(bytes.max(INFLATED_BYTES)) } else { Bounds::ALL };
-        read.finish(found, bounds, |record| record.queue_offset)
+    /// A function that reads messages of a queue into slabs, from `at` on. It returns where they end in the last slab.
+    #[napi(
+        catch_unwind,
+        ts_return_type = "(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, topic: number, queueId: number, offsetLow: number, offsetHigh: number, maxCount: number, maxBytes: number, tags: string[] | undefined) => number"
+    )]
+    pub fn bind_get<'env>(&self, env: &'env Env) -> Result<Function<'env, (), u32>> {
+        bound(env, "get", (Arc::clone(&self.store), Arc::clone(&self.topics)), |(store, topics), call| {
+            let mut read = Read::new(call.get(0)?, call.get(1)?, call.get(2)?);
+            let topics = topics.lock();
+            let (topic, queue_id) = (known(&topics, call.get(3)?)?, call.get(4)?);
+            let offset = join(call.get(5)?, call.get(6)?);
+            let (max_count, max_bytes) = (call.get::<u32>(7)? as usize, call.get::<u32>(8)? as usize);
+            let filter = call.get::<Option<Vec<String>>>(9)?.map(|tags| TagFilter::exact(&tags));
+            let filter = filter.as_ref().map(|tags| tags as _);
+            let mut first_left = None;
+            let found = store.get_each(topic, queue_id, offset, max_count, max_bytes, filter, |record| {
+                // The records of a light queue have their offsets in another topic, so they cannot say where a shorter
+                // read would go on.
+                if read.has_enough(max_bytes) && record.topic == topic.as_bytes() {
+                    first_left.get_or_insert(record.queue_offset());
+                } else {
+                    read.push(record);
+                }
+            });
+            let mut found = found.map_err(|error| store_failure(&error))?;
+            found.next_begin_offset = first_left.unwrap_or(found.next_begin_offset);
+            read.finish(summary_of(&found))
+        })
     }
 
-    /// The same for records of the commit log from a position on; the head has the log's bounds.
+    /// The same for the newest messages with a key or unique key that were stored between two times.
+    #[napi(
+        catch_unwind,
+        ts_return_type = "(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, request: Buffer) => number"
+    )]
+    pub fn bind_query<'env>(&self, env: &'env Env) -> Result<Function<'env, (), u32>> {
+        bound(env, "query", Arc::clone(&self.store), |store, call| {
+            look_up(store, &call.get::<BufferSlice<'_>>(3)?, Read::new(call.get(0)?, call.get(1)?, call.get(2)?))
+        })
+    }
+
+    /// Reads records of the commit log from a position on, in the same way. The summary has only the next position.
     #[napi(catch_unwind)]
-    pub fn read_log(
+    #[allow(clippy::too_many_arguments, reason = "an object would cost more than the read")]
+    pub fn read_log<'env>(
         &self,
+        slab: BufferSlice<'env>,
+        at: u32,
+        #[napi(ts_arg_type = "(end: number, bytes: number) => Buffer")] next_slab: NextSlab<'env>,
         low: i32,
         high: i32,
         max_count: u32,
         max_bytes: u32,
-        mut into: BufferSlice<'_>,
-        at: u32,
     ) -> Result<u32> {
-        let mut reads = self.reads.lock();
-        let mut read = reads.begin(&mut into, at);
         let (max_count, max_bytes) = (max_count as usize, max_bytes as usize);
-        let found = self.store.records_from(join(low, high), max_count, max_bytes, read.stored());
+        let (mut read, mut first_left) = (Read::new(slab, at, next_slab), None);
+        let found = self.store.each_record_from(join(low, high), max_count, max_bytes, |record| {
+            if read.has_enough(max_bytes) {
+                first_left.get_or_insert(record.physical_offset());
+            } else {
+                read.push(record);
+            }
+        });
         let found = found.map_err(|error| store_failure(&error))?;
-        let result = GetResult {
-            status: rocketmq_store::GetStatus::Found,
-            next_begin_offset: found.next_physical_offset,
-            min_offset: self.store.min_physical_offset(),
-            max_offset: self.store.max_physical_offset(),
-            count: found.count,
-            bytes: read.stored().len(),
-            is_damaged: false,
-        };
-        read.finish(result, Bounds::until(max_bytes.max(INFLATED_BYTES)), |record| record.physical_offset)
+        read.finish([0, first_left.unwrap_or(found.next_physical_offset), 0, 0])
     }
 
-    /// What the last read found no room for.
+    /// Reads the record that begins at a position of the commit log, if one does. The summary is empty.
     #[napi(catch_unwind)]
-    pub fn take(&self, mut into: BufferSlice<'_>, at: u32) -> Result<u32> {
-        self.reads.lock().take(&mut into, at)
-    }
-
-    /// The record that begins at a position of the commit log, its body inflated.
-    #[napi(catch_unwind)]
-    pub fn record_at(&self, low: i32, high: i32) -> Result<Option<Buffer>> {
-        let (mut stored, mut record) = (Vec::new(), Vec::new());
-        if !self.store.record_at(join(low, high), &mut stored).map_err(|error| store_failure(&error))? {
-            return Ok(None);
-        }
-        make_readable(&stored, Bounds::ALL, &mut record)?;
-        Ok(Some(record.into()))
-    }
-
-    /// A function like `get`, for the newest messages with a key or unique key that were stored between two times. The
-    /// head has the place and, as its minimum, the store time of the last indexed message; both are 0 without one.
-    #[napi(
-        catch_unwind,
-        ts_return_type = "(topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number"
-    )]
-    pub fn bind_query<'env>(&self, env: &'env Env) -> Result<Function<'env, (), u32>> {
-        bound(env, "query", (Arc::clone(&self.store), Arc::clone(&self.reads)), |(store, reads), call| {
-            let (topic, key, max_count): (String, String, u32) = (call.get(0)?, call.get(1)?, call.get(2)?);
-            #[expect(clippy::cast_possible_truncation, reason = "a time beyond i64 is as good as its end")]
-            let times = (call.get::<f64>(3)? as i64, call.get::<f64>(4)? as i64);
-            let (mut into, at): (BufferSlice<'_>, u32) = (call.get(5)?, call.get(6)?);
-            reads.lock().look_up(store, (&topic, &key), max_count as usize, times, (&mut into, at))
-        })
+    pub fn record_at<'env>(
+        &self,
+        slab: BufferSlice<'env>,
+        at: u32,
+        #[napi(ts_arg_type = "(end: number, bytes: number) => Buffer")] next_slab: NextSlab<'env>,
+        low: i32,
+        high: i32,
+    ) -> Result<u32> {
+        let mut read = Read::new(slab, at, next_slab);
+        self.store
+            .with_record_at(join(low, high), |record| read.push(record))
+            .map_err(|error| store_failure(&error))?;
+        read.finish([0; 4])
     }
 
     /// The offset of a queue that a time stands for.
@@ -337,7 +323,7 @@ impl Task for OpenStore {
         let open = if options.read_only { MessageStore::open_read_only } else { MessageStore::open };
         let store = open(config, fs, clock).map_err(|error| store_failure(&error))?;
         let host = HostAddr { ip, port: options.port };
-        Ok(NativeMessageStore { store, host, topics: Arc::default(), reads: Arc::default() })
+        Ok(NativeMessageStore { store, host, topics: Arc::default() })
     }
 
     fn resolve(&mut self, _: Env, output: NativeMessageStore) -> Result<NativeMessageStore> {

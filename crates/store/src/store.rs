@@ -334,7 +334,12 @@ impl MessageStore {
     /// Appends the record that starts at a commit log offset to `out`, from the log or the archive; false if none does, or it has
     /// expired or was purged.
     pub fn record_at(&self, physical_offset: i64, out: &mut Vec<u8>) -> Result<bool, StoreError> {
-        self.while_open(|| self.history.record_at(physical_offset, out))
+        self.with_record_at(physical_offset, |record| out.extend_from_slice(record.record))
+    }
+
+    /// As [`record_at`](Self::record_at), but passes the record to `look` without copying.
+    pub fn with_record_at(&self, physical_offset: i64, look: impl FnMut(&RecordParts<'_>)) -> Result<bool, StoreError> {
+        self.while_open(|| self.history.with_record_at(physical_offset, look))
     }
 
     /// Appends the records of the commit log from `physical_offset` on to `out`, whatever queue they belong to: at most
@@ -349,7 +354,18 @@ impl MessageStore {
         max_bytes: usize,
         out: &mut Vec<u8>,
     ) -> Result<LogRead, StoreError> {
-        self.while_open(|| log_read::records_from(&self.history.integrity, physical_offset, max_count, max_bytes, out))
+        self.each_record_from(physical_offset, max_count, max_bytes, |record| out.extend_from_slice(record.record))
+    }
+
+    /// As [`records_from`](Self::records_from), but passes each record to `each` without copying.
+    pub fn each_record_from(
+        &self,
+        physical_offset: i64,
+        max_count: usize,
+        max_bytes: usize,
+        each: impl FnMut(&RecordParts<'_>),
+    ) -> Result<LogRead, StoreError> {
+        self.while_open(|| log_read::records_from(&self.history.integrity, physical_offset, max_count, max_bytes, each))
     }
 
     /// Commit log offsets of a topic's messages that have a key and were stored between two times (milliseconds since

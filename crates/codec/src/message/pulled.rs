@@ -78,12 +78,11 @@ pub struct PulledError {
     pub source: RecordError,
 }
 
-/// Whether [`decode_pulled`] would return this stored record unchanged, given no tag filter: it is complete,
-/// uncompressed, and not a batch to be unwrapped. Its text is not validated.
-pub fn is_plain(record: &[u8]) -> bool {
-    RecordParts::of(record).is_ok_and(|parts| {
-        parts.record.len() == record.len() && parts.sys_flag & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) == 0
-    })
+/// Whether [`decode_pulled`] would return this stored record unchanged, given no tag filter: it is uncompressed, and
+/// not a batch to be unwrapped. Its text is not validated.
+#[inline]
+pub fn is_plain(record: &RecordParts<'_>) -> bool {
+    record.sys_flag & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) == 0
 }
 
 /// Decodes a pulled body, a sequence of records, into `out` and `table`, appending to both.

@@ -204,6 +204,11 @@ impl<'a> RecordParts<'a> {
         Ok(Self { record, magic, sys_flag, body, topic, properties, body_offset })
     }
 
+    /// Offset in its queue.
+    pub fn queue_offset(&self) -> i64 {
+        i64_at(self.record, QUEUE_OFFSET_AT).unwrap_or_default()
+    }
+
     /// Offset in the commit log.
     #[inline]
     pub fn physical_offset(&self) -> i64 {

@@ -179,23 +179,24 @@ impl History {
         str::from_utf8(record.topic).is_ok_and(|topic| record.physical_offset() < self.cutoffs.of(topic))
     }
 
-    /// Appends the readable record that starts at a commit log offset to `out`; false if none does.
-    pub(crate) fn record_at(&self, offset: i64, out: &mut Vec<u8>) -> Result<bool, StoreError> {
-        let mut copy = |record: &RecordParts<'_>| {
-            let is_readable = !self.is_cut_off(record);
-            out.extend_from_slice(if is_readable { record.record } else { &[] });
-            is_readable
-        };
+    /// Runs `look` on the readable record that starts at a commit log offset; false if none does.
+    pub(crate) fn with_record_at(
+        &self,
+        offset: i64,
+        mut look: impl FnMut(&RecordParts<'_>),
+    ) -> Result<bool, StoreError> {
+        let mut look_if_readable =
+            |record: &RecordParts<'_>| (!self.is_cut_off(record)).then(|| look(record)).is_some();
         let mut checker = self.integrity.checker();
         self.cold.before_record(&mut checker, offset)?;
-        if let Some(is_readable) = self.integrity.with_record(&mut checker, offset, &mut copy)? {
+        if let Some(is_readable) = self.integrity.with_record(&mut checker, offset, &mut look_if_readable)? {
             return Ok(is_readable);
         }
         drop(checker);
         let mut archived = Vec::new();
         Ok(offset < self.log_start()
             && self.archive.record_at(&self.integrity.findings, offset, &mut archived)?
-            && RecordParts::of(&archived).is_ok_and(|record| copy(&record)))
+            && RecordParts::of(&archived).is_ok_and(|record| look_if_readable(&record)))
     }
 
     /// Completes the ascending offsets that the key index has `found` with older ones from the archive, up to `max_count`.

@@ -1,8 +1,8 @@
 use std::net::IpAddr;
 
 use rocketmq_codec::message::{
-    HostAddr, MAGIC_V1, MAGIC_V2, MessageRecord, PullLimits, PulledMessage, RecordFields, TagSet, batch, body_crc,
-    decode_pulled, decode_record, encode_record, is_plain, patch_record, properties, sys_flag, tags_code,
+    HostAddr, MAGIC_V1, MAGIC_V2, MessageRecord, PullLimits, PulledMessage, RecordFields, RecordParts, TagSet, batch,
+    body_crc, decode_pulled, decode_record, encode_record, is_plain, patch_record, properties, sys_flag, tags_code,
 };
 
 use super::{TIME, UNICODE, bytes, lines, unhex};
@@ -204,9 +204,9 @@ fn a_record_is_plain_if_reading_it_gives_it_back_unchanged() {
         let (mut out, mut table) = (Vec::new(), Vec::new());
         let Ok(()) = decode_pulled(&record, None, LIMITS, &mut out, &mut table) else { continue };
         let is_one = table.len() == 1 && out == record;
-        assert_eq!(is_plain(&record), is_one, "{name}");
+        assert_eq!(is_plain(&RecordParts::of(&record).unwrap()), is_one, "{name}");
         for end in 0..record.len() {
-            assert!(!is_plain(&record[..end]), "{name} cut at {end}");
+            assert!(RecordParts::of(&record[..end]).is_err(), "{name} cut at {end}");
         }
     }
 }

@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use proptest::prelude::*;
 use rocketmq_codec::message::{
-    BLANK_MAGIC, HostAddr, PullLimits, RecordError, RecordFields, batch, body_crc, decode_pulled, decode_record,
-    encode_record, is_plain, patch_record,
+    BLANK_MAGIC, HostAddr, PullLimits, RecordError, RecordFields, RecordParts, batch, body_crc, decode_pulled,
+    decode_record, encode_record, is_plain, patch_record,
 };
 
 fn host(v6: bool) -> HostAddr {
@@ -159,7 +159,7 @@ proptest! {
         let _ = decode_record(&record, false);
         let mut out = Vec::new();
         let decoded = decode_pulled(&record, None, LIMITS, &mut out, &mut Vec::new());
-        prop_assert!(!is_plain(&record) || decoded.is_ok() && out == record);
+        prop_assert!(!RecordParts::of(&record).is_ok_and(|parts| is_plain(&parts)) || decoded.is_ok() && out == record);
         let _ = batch::iter(&bytes).count();
     }
 }
