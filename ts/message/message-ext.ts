@@ -405,7 +405,7 @@ export class MessageExt {
     if (this.#properties !== undefined) return this.#properties.get(name)
     const start = this.#propertiesAt()
     const value = findProperty(this.#view, start, this.#propertiesEnd(start), name)
-    return value && this.#buffer.toString(undefined, value.start, value.end)
+    return value && valueText(this.#buffer, value.start, value.end)
   }
 
   #propertiesAt(): number {
@@ -518,6 +518,21 @@ function copyOf(view: Buffer): Buffer {
 /** Reads numbers in a third of the time of the Buffer's own methods. */
 export function viewOf(buffer: Buffer): DataView {
   return new DataView(buffer.buffer, buffer.byteOffset, buffer.byteLength)
+}
+
+/** Up to this length, ASCII becomes a string faster from its codes than by a call into the runtime. */
+const SHORT_TEXT = 20
+/** An array for each such length. */
+const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0))
+
+function valueText(buffer: Buffer, start: number, end: number): string {
+  if (end - start <= SHORT_TEXT) {
+    const codes = CODES[end - start]!
+    let allBits = 0
+    for (let i = 0; i < codes.length; i++) allBits |= codes[i] = buffer[start + i]!
+    if (allBits < 0x80) return String.fromCharCode(...codes)
+  }
+  return buffer.toString(undefined, start, end)
 }
 
 let lastTopic = ''

@@ -9,6 +9,7 @@
 use napi::bindgen_prelude::{BufferSlice, FnArgs, Function};
 use napi::{Error, Result, Status};
 use rocketmq_codec::message::{PullLimits, RecordParts, decode_pulled, is_plain};
+use rocketmq_env::prefetch_bytes;
 use rocketmq_store::{GetResult, IndexKey, MessageStore};
 
 use crate::inflate::MAX_BODY_BYTES;
@@ -17,6 +18,9 @@ use crate::store::store_failure;
 
 /// A read ends early once its inflated bodies have this size, unless it has asked for more.
 const INFLATED_BYTES: usize = 4 * 1024 * 1024;
+
+/// A new slab is in no cache, so this much of it is fetched ahead of the records, while the store checks them.
+const PREFETCHED_BYTES: usize = 2_048;
 
 const SUMMARY_BYTES: usize = 32;
 
@@ -33,13 +37,13 @@ pub struct Read<'a> {
     /// Reused for the records that need work.
     inflated: Vec<u8>,
     /// The store cannot be interrupted, so a failure waits for the end of the read.
-    outcome: Result<()>,
+    failure: Option<Error>,
 }
 
 impl<'a> Read<'a> {
     /// Begins at a position of a slab.
     pub fn new(slab: BufferSlice<'a>, at: u32, next_slab: NextSlab<'a>) -> Self {
-        Self { slab, used: at as usize, next_slab, written_bytes: 0, inflated: Vec::new(), outcome: Ok(()) }
+        Self { slab, used: at as usize, next_slab, written_bytes: 0, inflated: Vec::new(), failure: None }
     }
 
     /// Whether a read of `max_bytes` of stored records should leave the others to the next one.
@@ -49,9 +53,12 @@ impl<'a> Read<'a> {
 
     /// Adds a record with its body inflated, or the messages of its inner batch.
     pub fn push(&mut self, record: &RecordParts<'_>) {
-        if self.outcome.is_ok() {
-            self.outcome =
-                if is_plain(record) { self.write(record.record) } else { self.write_inflated(record.record) };
+        if self.failure.is_some() {
+            return;
+        }
+        let written = if is_plain(record) { self.write(record.record) } else { self.write_inflated(record.record) };
+        if let Err(error) = written {
+            self.failure = Some(error);
         }
     }
 
@@ -80,12 +87,16 @@ impl<'a> Read<'a> {
         room.ok_or_else(|| Error::from_reason("the next slab is too small"))?.copy_from_slice(bytes);
         self.used += bytes.len();
         self.written_bytes += bytes.len();
+        let ahead = self.slab.get(self.used + PREFETCHED_BYTES.saturating_sub(bytes.len())..).unwrap_or_default();
+        prefetch_bytes(ahead.as_ptr(), ahead.len().min(bytes.len()).min(PREFETCHED_BYTES));
         Ok(())
     }
 
     /// Returns where the records end in the last slab, and the summary begins.
     pub fn finish(mut self, summary: [i64; 4]) -> Result<u32> {
-        std::mem::replace(&mut self.outcome, Ok(()))?;
+        if let Some(error) = self.failure {
+            return Err(error);
+        }
         self.write(summary.map(i64::to_le_bytes).as_flattened())?;
         length(self.used - SUMMARY_BYTES)
     }
