@@ -205,6 +205,79 @@ describe('MessageStore', () => {
     assert.deepEqual(found, texts)
   })
 
+  it('gives bodies that keep at most 64 KiB in memory, unless they are larger, however much is read', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path })
+    const slabBytes = 64 * 1024
+    const overhead = store.messageAt(store.append({ topic: 'S', keys: 'k', body: '' }).offsetMsgId)!.storeSize
+    const nearSlab = [-33, -32, -1, 0, 1].map(more => slabBytes - overhead + more)
+    const sizes = [...Array<number>(200).fill(1_000), 40_000, 40_000, 200_000, ...nearSlab, 0, 1_000]
+    const stored = sizes.map((size, n) => Buffer.alloc(size, `${n} `))
+    const puts = store.appendBatch(stored.map(body => ({ topic: 'T', keys: 'k', body })))
+    const logged = []
+    for await (const message of store.log({ from: puts[0]!.commitLogOffset })) logged.push(message)
+    const reads = [
+      store.get({ topic: 'T', offset: 0, maxCount: Infinity, maxBytes: Infinity }).messages,
+      store.query({ topic: 'T', key: 'k', maxCount: Infinity }).messages,
+      puts.map(({ offsetMsgId }) => store.messageAt(offsetMsgId)!),
+      logged
+    ]
+    for (const messages of reads) {
+      assert.deepEqual(
+        messages.map(({ body }) => body),
+        stored
+      )
+      for (const { body, storeSize } of messages) assert.equal(body.buffer.byteLength, Math.max(storeSize, slabBytes))
+    }
+  })
+
+  it('keeps all messages whole when a program tries to transfer a body', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path })
+    store.appendBatch(['first', 'second'].map(body => ({ topic: 'T', body })))
+    const read = () => store.get({ topic: 'T', offset: 0 }).messages
+    const messages = read()
+    const { body } = messages[0]!
+    try {
+      structuredClone(body, { transfer: [body.buffer as ArrayBuffer] })
+    } catch (error) {
+      // Node.js 20 copies instead.
+      assert.equal((error as Error).name, 'DataCloneError')
+    }
+    assert.deepEqual(
+      [...messages, ...read()].map(each => each.body.toString()),
+      ['first', 'second', 'first', 'second']
+    )
+  })
+
+  it('ends a read early whose bodies inflate to many megabytes, and the next one skips none', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path })
+    const body = compressBody('ZLIB', Buffer.alloc(1024 * 1024))
+    const flags = [0, 1, 2, 3, 4, 5]
+    store.appendBatch(flags.map(flag => ({ topic: 'T', flag, body, sysFlag: MessageSysFlag.COMPRESSED })))
+    const { messages, nextBeginOffset } = store.get({ topic: 'T', offset: 0 })
+    assert.deepEqual([messages.length, nextBeginOffset.toNumber()], [4, 4])
+    for (const iteration of [store.queue('T'), store.log()]) {
+      const read = []
+      for await (const { flag } of iteration) read.push(flag)
+      assert.deepEqual(read, flags)
+    }
+  })
+
+  it('finds keys of any length and script', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path })
+    const keys = ['k', 'ü', '世', '🚀'].flatMap(letter => [1, 41, 331, 332, 2_000].map(count => letter.repeat(count)))
+    store.appendBatch(keys.map(key => ({ topic: 'T', keys: key, body: key })))
+    for (const key of keys) {
+      assert.deepEqual(
+        store.query({ topic: 'T', key }).messages.map(({ body }) => body.toString()),
+        [key]
+      )
+    }
+  })
+
   // The listener comes last, because the index is not mapped again in a process that has had one.
   for (const when of ['', ', although the application listens for SIGBUS'])
     it(`fails a lookup, and goes on, if its index file was truncated under it${when}`, onLinux, async t => {

@@ -8,6 +8,7 @@ import {
   Admin,
   type MessageQueue,
   MessageSelector,
+  MessageStore,
   MessagesExpiredError,
   type Producer,
   type SendResult,
@@ -293,6 +294,21 @@ describe('a retention that is longer than that of the log', () => {
     clock.advance(DAY_MS)
     await untilBodies('Audit', ['d'])
     await untilLater('the files are gone', () => filesIn(directory.path, 'archive').length === 0)
+  })
+
+  it('gives MessageStore only the newest with a key, of whichever queue', async () => {
+    await admin.topics.create('Spread', { readQueueNums: 2, writeQueueNums: 2, retentionMs: 90 * DAY_MS })
+    const queues = (await admin.topics.stats('Spread')).queues.map(({ queue }) => queue)
+    for (const n of [0, 1, 2, 3, 4, 5])
+      await producer.send({ topic: 'Spread', keys: 'k', body: `${n}` }, queues[n % 2]!)
+    await loseLogFiles()
+    await stop()
+    await using store = await MessageStore.open({ directory: directory.path, readOnly: true })
+    const { messages } = store.query({ topic: 'Spread', key: 'k', maxCount: 3 })
+    assert.deepEqual(
+      messages.map(({ body }) => body.toString()),
+      ['3', '4', '5']
+    )
   })
 
   it('shows them without their queue, and says what a start without config/ sets aside', async () => {
