@@ -15,6 +15,8 @@ const REGION_BYTES: u64 = 1 << 30;
 const WIDE_FROM_SHARE: f64 = 0.8;
 /// So many single reads in a row that miss the cache close to each other are taken for a scan.
 const SCAN_READS: u64 = 8;
+/// After so many single reads in a row have found their pages, preparing them costs more than the wide read of a rare miss.
+const HITS_UNTIL_CACHED: u32 = 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Width {
@@ -37,6 +39,8 @@ pub(super) struct Region {
     queues: HashMap<u32, QueueReader>,
     /// The position of the first of the latest single reads that lie close together, and their number.
     scan: (u64, u64),
+    /// The single reads since the last miss of any reader.
+    single_hits: u32,
 }
 
 #[derive(Debug, Default)]
@@ -50,13 +54,29 @@ impl Demand {
     /// The region of a position, if a read has missed the cache there, as `is_miss` says of this one.
     pub(super) fn region_at(&mut self, position: u64, is_miss: bool) -> Option<&mut Region> {
         let number = position / REGION_BYTES;
-        if is_miss { Some(self.regions.entry(number).or_default()) } else { self.regions.get_mut(&number) }
+        if !is_miss {
+            return self.regions.get_mut(&number);
+        }
+        let region = self.regions.entry(number).or_default();
+        region.single_hits = 0;
+        Some(region)
     }
 }
 
 impl Region {
     pub(super) fn width(&self) -> Width {
         if self.share >= WIDE_FROM_SHARE { Width::Wide } else { Width::Narrow }
+    }
+
+    /// Whether a single read is likely enough to miss that it should be prepared.
+    pub(super) fn may_miss_single(&self) -> bool {
+        self.single_hits < HITS_UNTIL_CACHED
+    }
+
+    /// Notes a single read that has found its first page.
+    pub(super) fn note_single_hit(&mut self) -> Width {
+        self.single_hits = self.single_hits.saturating_add(1);
+        self.width()
     }
 
     /// Notes a miss of a reader whose next records are unknown. Such reads count by what they have cost so far.
@@ -143,6 +163,17 @@ mod tests {
             (0..40_000).position(|index| region.note_single(index * step % REGION_BYTES) == Width::Wide)
         };
         assert_eq!([4_096, 1_000_003].map(first_wide), [Some(8), Some(26_214)]);
+    }
+
+    #[test]
+    fn single_reads_count_as_cached_after_many_hits_until_the_next_miss() {
+        let mut demand = Demand::default();
+        let region = demand.region_at(5, true).unwrap();
+        (1..HITS_UNTIL_CACHED).for_each(|_| _ = region.note_single_hit());
+        assert!(region.may_miss_single());
+        region.note_single_hit();
+        assert!(!demand.region_at(6, false).unwrap().may_miss_single());
+        assert!(demand.region_at(7, true).unwrap().may_miss_single());
     }
 
     #[test]

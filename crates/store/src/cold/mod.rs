@@ -19,7 +19,7 @@ use crate::integrity::Checker;
 use crate::queue::Queue;
 use crate::record::record_head;
 use crate::unit::{UNIT_BYTES, Unit};
-use demand::{Demand, Width, share_of};
+use demand::{Demand, Region, Width, share_of};
 
 /// The end of the log that counts as cached, until a read finds otherwise.
 const RECENT_BYTES: u64 = 64 * 1024 * 1024;
@@ -116,7 +116,7 @@ impl ColdReads {
         let wanted = decoded.clone().rfind(|unit| read.wants(*unit));
         let position = wanted.or_else(|| decoded.next_back()).unwrap_or(first).physical_offset as u64;
         let is_sparse = position.saturating_sub(first.physical_offset as u64) > units.len() as u64 * SPARSE_GAP_BYTES;
-        let may_be_cold = self.may_be_cold(checker, position);
+        let may_be_cold = self.may_be_cold(checker, position, |_| true);
         if !may_be_cold && !is_sparse && !self.is_sampled() {
             return Ok(());
         }
@@ -172,7 +172,7 @@ impl ColdReads {
     /// Prepares a read of the record at a position, which may come from a client.
     pub(crate) fn before_record(&self, checker: &mut Checker<'_>, position: i64) -> Result<(), LogError> {
         let Ok(at) = u64::try_from(position) else { return Ok(()) };
-        let may_be_cold = self.may_be_cold(checker, at);
+        let may_be_cold = self.may_be_cold(checker, at, Region::may_miss_single);
         if event_loop::is_current() || !(may_be_cold || self.is_sampled()) {
             return Ok(());
         }
@@ -183,7 +183,8 @@ impl ColdReads {
         let width = {
             let mut demand = self.demand.lock();
             self.has_demand.fetch_or(is_miss, Ordering::Relaxed);
-            demand.region_at(at, is_miss).map(|region| if is_miss { region.note_single(at) } else { region.width() })
+            let region = demand.region_at(at, is_miss);
+            region.map(|region| if is_miss { region.note_single(at) } else { region.note_single_hit() })
         };
         if width != Some(Width::Narrow) {
             return Ok(());
@@ -195,11 +196,11 @@ impl ColdReads {
         Ok(())
     }
 
-    /// Whether reads have lately missed the cache near a position.
-    fn may_be_cold(&self, checker: &Checker<'_>, position: u64) -> bool {
+    /// Whether reads have lately missed the cache near a position, and this one `may_miss` there too.
+    fn may_be_cold(&self, checker: &Checker<'_>, position: u64, may_miss: fn(&Region) -> bool) -> bool {
         self.has_demand.load(Ordering::Relaxed)
             && position < self.recent_from(checker.log.end())
-            && self.demand.lock().region_at(position, false).is_some()
+            && self.demand.lock().region_at(position, false).is_some_and(|region| may_miss(region))
     }
 
     /// Concurrent readers may lose counts, which saves an atomic operation and harms nothing.
