@@ -45,20 +45,17 @@ const appends = (name: string, bodies: keyof Bodies, batch: number): Operation =
 })
 const SMALL_APPENDS = appends('append, 128 bytes', 'small', 1)
 const SMALL_BATCHES = appends('append, 128 bytes, batches of 32', 'small', 32)
-const READS: Operation = { name: 'read, 1 KiB, 32 at a time', op: 'read', request: STORED }
-const FIELD_READS: Operation = { name: 'read with id, tag, key and a property', op: 'readFields', request: STORED }
-const LOOKUPS: Operation = { name: 'lookup by key', op: 'lookUp', request: STORED }
-const OPERATIONS = [
+const APPENDING = [
   SMALL_APPENDS,
   SMALL_BATCHES,
   appends('append, 1 KiB', 'large', 1),
-  appends('append, 1 KiB, batches of 32', 'large', 32),
-  READS,
-  FIELD_READS,
-  LOOKUPS
+  appends('append, 1 KiB, batches of 32', 'large', 32)
 ]
-/** Large bodies run the same code, and would fill the page cache. */
-const WARM_UPS = [SMALL_APPENDS, SMALL_BATCHES, READS, FIELD_READS, LOOKUPS]
+const READING: Operation[] = [
+  { name: 'read, 1 KiB, 32 at a time', op: 'read', request: STORED },
+  { name: 'read with id, tag, key and a property', op: 'readFields', request: STORED },
+  { name: 'lookup by key', op: 'lookUp', request: STORED }
+]
 
 interface Outcome {
   readonly count: number
@@ -85,7 +82,18 @@ async function openAndFill(store: LineProcess, bodies: Bodies, count: number, ba
   return (await store.ask<Outcome>('append', request)).count
 }
 
-function systemOf(run: Run, title: string, launch: Launch, bodies: Bodies, isJvm: boolean): System<Started> {
+interface Contender {
+  readonly title: string
+  readonly launch: Launch
+  readonly isJvm: boolean
+}
+
+function systemOf(
+  run: Run,
+  { title, launch, isJvm }: Contender,
+  bodies: Bodies,
+  warmUps: readonly Operation[]
+): System<Started> {
   return {
     title,
     async start(owned) {
@@ -93,7 +101,7 @@ function systemOf(run: Run, title: string, launch: Launch, bodies: Bodies, isJvm
       const store = launch(directory.path)
       owned.push({ [Symbol.asyncDispose]: async () => directory[Symbol.dispose]() }, store)
       await openAndFill(store, bodies, STORED.count, 1)
-      for (const operation of WARM_UPS) {
+      for (const operation of warmUps) {
         const window = (seconds: number) => rateOf(store, operation, seconds)
         await (isJvm ? run.warmUp(`${title} (${operation.name})`, window, WINDOW_SECONDS) : window(WINDOW_SECONDS))
       }
@@ -110,6 +118,8 @@ function measurementOf({ options }: Run, operation: Operation): Measurement<Star
     async measure({ store }) {
       checkRoom(seconds * GIB_A_SECOND)
       if (operation.op === 'append' && !options.quick) warmMemory(seconds * GIB_A_SECOND)
+      // The machine may have evicted pages since the last round.
+      if (operation.op !== 'append') await rateOf(store, operation, seconds)
       return { 'Messages a second': await rateOf(store, operation, seconds) }
     }
   }
@@ -142,16 +152,25 @@ async function compareStores(run: Run): Promise<void> {
   run.note(`Apache RocketMQ ${PEER_VERSION}. Both stores flush asynchronously.`)
   run.note('A message has JSON, a key, a tag and three properties.')
   run.note('Appends end when the index has their last key. Reads and lookups return messages with their bodies.')
+  run.note(`Reads and lookups have a store of their own, with ${STORED.count.toLocaleString('en')} messages.`)
   run.note('Recovery is timed in a new process, without the start of Node.js or of the JVM.')
+  const contenders = [
+    { title: 'MessageStore', launch: ours, isJvm: false },
+    { title: 'DefaultMessageStore', launch: apaches, isJvm: true }
+  ]
+  const systemsFor = (warmUps: readonly Operation[]) => contenders.map(each => systemOf(run, each, bodies, warmUps))
   await run.measure({
-    systems: [
-      systemOf(run, 'MessageStore', ours, bodies, false),
-      systemOf(run, 'DefaultMessageStore', apaches, bodies, true)
-    ],
+    // Large bodies run the same code, and would fill the page cache.
+    systems: systemsFor([SMALL_APPENDS, SMALL_BATCHES]),
     measurements: [
-      ...OPERATIONS.map(operation => measurementOf(run, operation)),
+      ...APPENDING.map(operation => measurementOf(run, operation)),
       { name: `recovery after a kill, ${mebibytes} MiB`, measure: ({ launch }) => recover(launch, bodies, mebibytes) }
     ]
+  })
+  // In new stores, or the one that appends faster would have to search a fuller index.
+  await run.measure({
+    systems: systemsFor(READING),
+    measurements: READING.map(operation => measurementOf(run, operation))
   })
 }
 
