@@ -293,12 +293,11 @@ export class MessageStore {
   /**
    * Looks messages up in the index by key or unique id.
    *
-   * A writable store finds all earlier puts, unless the index is more than 32 MiB behind the commit log. If the index
-   * of a read-only store is behind, each call indexes another 32 MiB in memory. `indexLastUpdatePhyOffset` reports the
-   * progress.
+   * It finds all earlier puts, and first indexes those that the index lacks. A writable store does so for up to 512 MiB
+   * of the commit log, and a read-only store for all of it, in memory.
    *
    * @throws InvalidArgumentError if the request is invalid
-   * @throws StoreError if the index or the commit log cannot be read
+   * @throws StoreError if the index is further behind or cannot be written, or if a file cannot be read
    */
   query(request: QueryRequest): QueryMessageResult {
     this.#open()

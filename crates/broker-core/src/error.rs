@@ -79,6 +79,7 @@ pub enum BrokerError {
 pub(crate) fn store_error(error: impl Into<Box<dyn std::error::Error>>) -> Refusal {
     let error = error.into();
     // Clients wait for a broker that is not available.
-    let is_repairing = matches!(error.downcast_ref(), Some(StoreError::Repairing { .. }));
-    Refusal::new(if is_repairing { SERVICE_NOT_AVAILABLE } else { SYSTEM_ERROR }, rocketmq_log::with_causes(&*error))
+    let will_pass = |error: &StoreError| matches!(error, StoreError::Repairing { .. }) || error.is_index_incomplete();
+    let is_temporary = error.downcast_ref().is_some_and(will_pass);
+    Refusal::new(if is_temporary { SERVICE_NOT_AVAILABLE } else { SYSTEM_ERROR }, rocketmq_log::with_causes(&*error))
 }

@@ -34,6 +34,8 @@ const FIELDS: usize = 6;
 const CHECK_AT: usize = 512 - FIELD_BYTES;
 /// The most that a tear in the last two bytes can add to a timestamp.
 const TORN_MS: i64 = 1 << 16;
+/// An `indexMsgTimestamp` with which no index file is kept, not even in part.
+pub(crate) const INDEX_DISCARDED: i64 = -1;
 
 /// The values of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -257,7 +259,7 @@ impl CheckpointValues {
 }
 
 /// A checksum that also detects swapped bytes: the splitmix64 finalizer, applied value by value.
-fn check_of<const N: usize>(values: [i64; N]) -> i64 {
+pub(crate) fn check_of<const N: usize>(values: [i64; N]) -> i64 {
     let mixed = values.into_iter().fold(0u64, |check, value| {
         let mut mixed = (check ^ value as u64).wrapping_add(0x9E37_79B9_7F4A_7C15);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

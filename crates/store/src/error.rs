@@ -118,6 +118,22 @@ pub enum StoreError {
         /// Which.
         place: String,
     },
+    /// The key index is too far behind the log for a lookup to wait for it.
+    #[error(
+        "the key index has {} MiB of the commit log left to read, and a lookup could miss messages until then; try again",
+        bytes >> 20
+    )]
+    IndexBehind {
+        /// How far.
+        bytes: u64,
+    },
+    /// The key index cannot take the newest messages, so a lookup could miss them. The indexer keeps trying.
+    #[error("the key index lacks the newest messages, and a lookup could miss them; check the disk, and try again")]
+    IndexStalled {
+        /// Why it cannot.
+        #[source]
+        source: Box<StoreError>,
+    },
     /// The disk is too full for the startup writes that precede the first put; retried every second, after which writes
     /// resume.
     #[error("the disk is full, writes are refused until there is room for what the start has to write: {reason}")]
@@ -182,6 +198,11 @@ impl StoreError {
             Self::DiskFull { .. } | Self::NoRoomToStart { .. } => true,
             _ => false,
         }
+    }
+
+    /// Whether a lookup was refused because the key index does not cover the log yet.
+    pub fn is_index_incomplete(&self) -> bool {
+        matches!(self, Self::IndexBehind { .. } | Self::IndexStalled { .. })
     }
 
     /// The affected file or directory and byte offset; `root` if the error concerns the whole store.

@@ -1,5 +1,5 @@
-//! A thread that makes the consume queues durable, so that the one that writes their tails does not wait for the disk: a tail in
-//! memory grows until it is written.
+//! A thread that makes the consume queues and the key index durable, so that the one that writes the queues' tails does
+//! not wait for the disk: a tail in memory grows until it is written.
 
 use std::io;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use rocketmq_log::Flusher;
 use crate::StoreError;
 use crate::checkpoint::StoreCheckpoint;
 use crate::dispatch::Progress;
+use crate::index::Index;
 use crate::queues::Queues;
 
 /// The thread and its pending requests.
@@ -37,6 +38,7 @@ impl QueueSyncer {
         clock: &Arc<dyn Clock>,
         queues: &Arc<Queues>,
         checkpoint: &Arc<StoreCheckpoint>,
+        index: Arc<Index>,
     ) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             queues: Arc::clone(queues),
@@ -55,6 +57,8 @@ impl QueueSyncer {
                 let written = shared.written.lock().take();
                 let Some(progress) = written else { return Duration::MAX };
                 let _ = shared.sync(progress);
+                // The index records a failed sync, and a failed write is repeated with the next checkpoint.
+                let _ = index.sync_items();
                 shared.is_requested.store(false, Ordering::Release);
                 Duration::ZERO
             }

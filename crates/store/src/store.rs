@@ -354,9 +354,10 @@ impl MessageStore {
 
     /// Commit log offsets of a topic's messages that have a key and were stored between two times (milliseconds since
     /// the epoch, both included): the newest, at most `max_count` and as configured. All that were put before are
-    /// found, unless the index is far behind. (`DefaultMessageStore#queryMessage`)
+    /// found. (`DefaultMessageStore#queryMessage`)
     ///
     /// # Errors
+    /// [`StoreError::IndexBehind`] or [`StoreError::IndexStalled`] if the index cannot catch up with the log now,
     /// [`StoreError::Closed`], [`StoreError::Log`] if the index or the log cannot be read.
     pub fn query<'k>(
         &self,

@@ -1,20 +1,23 @@
 //! The index file that is being written.
 //!
-//! After an unclean stop a file that is not full is dropped and rebuilt from the log, so it need not be on disk until
-//! it is full or the store closes. Its slots are kept in memory and written once at that point; items are written in
-//! large batches. This replaces a random page read and write per key with sequential writes.
+//! Its slots are kept in memory, and written when it is full or the store closes. Items are written in large batches.
+//! This replaces a random page read and write per key with sequential writes. After an unclean stop the slots are
+//! rebuilt from the items that the file's [`Mark`] covers.
 
 use std::cell::LazyCell;
+use std::mem;
 use std::path::{Path, PathBuf};
 use std::ptr;
 use std::sync::Arc;
 
 use rocketmq_env::{Fs, OpenMode, prefetch};
-use rocketmq_log::{LogError, io_failed, sync_failed};
+use rocketmq_log::{LogError, LogReader, io_failed};
 
 use super::file::{IndexFile, Search};
 use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
+use super::mark::Mark;
 use crate::keys::Entry;
+use crate::record::record_head;
 
 /// Maximum items buffered in memory; they are written together.
 const TAIL_ITEMS: usize = 65_536;
@@ -35,8 +38,8 @@ pub(super) struct ActiveFile {
     dirty: Vec<bool>,
     /// Items that are not written yet, as bytes.
     tail: Vec<u8>,
-    /// Number of the first of them.
-    tail_item: u32,
+    /// How far the others are synced and written.
+    mark: Mark,
 }
 
 impl ActiveFile {
@@ -76,9 +79,83 @@ impl ActiveFile {
         Ok(Self::new(file, slots))
     }
 
+    /// Resumes a file whose slots and header cannot be trusted, with the items that `mark` covers. `None` if those are
+    /// damaged. The header is complete only after [`cut_to`](Self::cut_to).
+    pub(super) fn restore(mut file: IndexFile, mark: Mark) -> Result<Option<Self>, LogError> {
+        let mark = mark.confirmed_by(&file)?;
+        let mut slots = vec![0; file.layout.slots as usize];
+        let (mut slot_count, mut position, mut is_intact) = (0, file.header.begin_physical_offset, true);
+        file.each_item(1..mark.written, |number, item| {
+            let previous = mem::replace(&mut slots[file.layout.slot_of(item.hash) as usize], number);
+            is_intact &= item.previous == previous && item.physical_offset >= position;
+            slot_count += u32::from(previous == 0);
+            position = item.physical_offset;
+        })?;
+        if !is_intact {
+            return Ok(None);
+        }
+        file.header = Header { slot_count, next_item: mark.written, ..file.header };
+        let mut restored = Self { mark, ..Self::new(file, slots) };
+        // Any slot in the file may name an item that is not kept.
+        restored.dirty.fill(true);
+        Ok(Some(restored))
+    }
+
+    /// Removes, in memory, the items of the messages at or after `end`. `None` if no item is left, or the last does not
+    /// belong to this log.
+    pub(super) fn cut_to(mut self, end: i64, log: &LogReader) -> Result<Option<Self>, LogError> {
+        let Some(last) = self.remove_from(end)? else { return Ok(None) };
+        let Some(record) = record_head(&mut log.cursor(), last.physical_offset)? else { return Ok(None) };
+        let header = &mut self.file.header;
+        (header.end_physical_offset, header.end_timestamp) = (last.physical_offset, record.store_timestamp);
+        let is_its_time = match header.next_item - 1 {
+            1 => record.store_timestamp == header.begin_timestamp,
+            _ => last.time_diff == header.time_diff(record.store_timestamp),
+        };
+        Ok(is_its_time.then_some(self))
+    }
+
+    /// Takes the items at or after `end` out of their slots, newest first, and returns the last of the others.
+    fn remove_from(&mut self, end: i64) -> Result<Option<Item>, LogError> {
+        let reads = Arc::clone(&self.file.reads);
+        let read = reads.reader();
+        for number in (1..self.file.header.next_item).rev() {
+            let item = self.item_in_tail(number).map_or_else(|| self.file.item_by(&read, number), Ok)?;
+            if item.physical_offset < end {
+                return Ok(Some(item));
+            }
+            let slot = self.file.layout.slot_of(item.hash) as usize;
+            let is_damaged = self.slots[slot] != number;
+            if is_damaged {
+                break;
+            }
+            (self.slots[slot], self.dirty[slot / PAGE_SLOTS]) = (item.previous, true);
+            self.file.header.slot_count = self.file.header.slot_count.saturating_sub(u32::from(item.previous == 0));
+            self.file.header.next_item = number;
+            self.tail.truncate(self.tail.len().saturating_sub(ITEM_BYTES));
+        }
+        Ok(None)
+    }
+
+    /// Makes the result of [`cut_to`](Self::cut_to) durable, which must precede the next put. Otherwise a power cut could
+    /// bring back a mark that covers removed items, and the messages that have taken their places would not be indexed.
+    pub(super) fn save_cut(&mut self, fs: &dyn Fs) -> Result<(), LogError> {
+        let kept = self.file.header.next_item;
+        let tail_at = self.file.layout.item_position(self.mark.written);
+        self.file.write(&self.tail, tail_at)?;
+        self.tail.clear();
+        // A sync of these may have failed.
+        let [from, to] = [self.mark.synced.min(kept), kept].map(|number| self.file.layout.item_position(number));
+        self.file.file.write_again(from, to - from).map_err(io_failed("write", &self.file.path, from))?;
+        self.file.sync(fs)?;
+        self.mark = Mark::synced_to(kept);
+        self.mark.write(&self.file)?;
+        self.file.sync(fs)
+    }
+
     fn new(file: IndexFile, slots: Vec<u32>) -> Self {
         let dirty = vec![false; slots.len().div_ceil(PAGE_SLOTS)];
-        Self { tail_item: file.header.next_item, file, slots, dirty, tail: Vec::new() }
+        Self { mark: Mark::synced_to(file.header.next_item), file, slots, dirty, tail: Vec::new() }
     }
 
     pub(super) fn header(&self) -> &Header {
@@ -143,12 +220,28 @@ impl ActiveFile {
         header.end_timestamp = entry.store_timestamp;
     }
 
-    /// Writes the items, and a header that tells Apache's store to drop the file after an unclean stop, as this one does.
+    /// Writes the items, their mark, and a header that tells Apache's store to drop the file after an unclean stop.
     pub(super) fn write_items(&mut self) -> Result<(), LogError> {
-        self.file.write(&self.tail, self.file.layout.item_position(self.tail_item))?;
-        self.tail_item = self.file.header.next_item;
+        self.file.write(&self.tail, self.file.layout.item_position(self.mark.written))?;
+        self.tail.as_chunks().0.iter().for_each(|bytes| self.mark.add(&Item::decode(bytes)));
         self.tail.clear();
-        self.file.write(&self.file.header.encode(), 0)
+        self.file.write(&self.file.header.encode(), 0)?;
+        self.mark.write(&self.file)
+    }
+
+    /// Writes the items for a sync, and returns the mark that it will cover. `None` if all are synced.
+    pub(super) fn begin_sync(&mut self) -> Result<Option<Mark>, LogError> {
+        if self.mark.synced == self.file.header.next_item {
+            return Ok(None);
+        }
+        self.write_items()?;
+        Ok(Some(self.mark))
+    }
+
+    /// Records that the sync has succeeded. That needs no second sync: the former mark has the sum of the same items.
+    pub(super) fn end_sync(&mut self, covered: &Mark) -> Result<(), LogError> {
+        self.mark.note_synced(covered);
+        self.mark.write(&self.file)
     }
 
     /// Writes everything that is not in the file yet.
@@ -174,14 +267,6 @@ impl ActiveFile {
         self.write_items()
     }
 
-    /// Makes what is written durable, the file's name included.
-    pub(super) fn sync(&self, fs: &dyn Fs) -> Result<(), LogError> {
-        let path = &self.file.path;
-        self.file.file.sync_all().map_err(sync_failed(path))?;
-        let directory = path.parent().unwrap_or(Path::new("."));
-        fs.sync_dir(directory).map_err(sync_failed(directory))
-    }
-
     /// Converts it to an immutable file once it is written.
     pub(super) fn into_file(self) -> Arc<IndexFile> {
         Arc::new(self.file)
@@ -196,7 +281,7 @@ impl ActiveFile {
     }
 
     fn item_in_tail(&self, number: u32) -> Option<Item> {
-        let index = number.checked_sub(self.tail_item)?;
+        let index = number.checked_sub(self.mark.written)?;
         self.tail.as_chunks::<ITEM_BYTES>().0.get(index as usize).map(Item::decode)
     }
 }

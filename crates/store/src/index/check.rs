@@ -26,7 +26,7 @@ pub(crate) struct IndexFault {
     /// Byte of the file.
     pub(crate) offset: u64,
     pub(crate) what: String,
-    /// Whether the next start rebuilds the file, because an unclean stop left it unfinished.
+    /// Whether the next start rebuilds that part of the file, because an unclean stop left it unfinished.
     pub(crate) is_unfinished: bool,
 }
 
@@ -54,6 +54,8 @@ struct FileCheck {
     file: IndexFile,
     before: Option<Header>,
     is_unfinished: bool,
+    /// The next start keeps the items before this one even of an unfinished file.
+    synced: u32,
     /// The item to check next.
     number: u32,
     chunk: Vec<u8>,
@@ -86,7 +88,8 @@ impl IndexCheck {
             let before = files.back().map(|before| &before.file);
             let is_unfinished = !context.is_on_disk(&file, before);
             let before = before.map(|before| before.header);
-            files.push_back(FileCheck::new(file, before, is_unfinished));
+            let synced = context.mark_of(&file)?.map_or(0, |mark| mark.synced);
+            files.push_back(FileCheck::new(file, before, is_unfinished, synced));
         }
         let first = files.front().map_or(i64::MAX, |file| file.file.header.begin_physical_offset);
         let last = files.back().map_or(0, |file| file.file.header.end_physical_offset);
@@ -134,6 +137,8 @@ impl IndexCheck {
     pub(crate) fn finish(&mut self) -> Result<(), StoreError> {
         while let Some((item, _)) = self.next_item()? {
             let Some(file) = &mut self.current else { break };
+            // An item can be synced before its record is, and the next start removes those past the end of the log.
+            file.synced = 0;
             self.faults.extend(file.wrong_place(&item, self.log_start, &self.damage));
             self.faults.extend(file.settle(&item));
         }
@@ -155,10 +160,10 @@ impl IndexCheck {
 }
 
 impl FileCheck {
-    fn new(file: IndexFile, before: Option<Header>, is_unfinished: bool) -> Self {
+    fn new(file: IndexFile, before: Option<Header>, is_unfinished: bool, synced: u32) -> Self {
         let (number, chunk, chunk_first, used) = (1, Vec::new(), 0, 0);
         let last_offset = before.map_or(0, |before| before.end_physical_offset);
-        Self { file, before, is_unfinished, number, chunk, chunk_first, slots: Vec::new(), used, last_offset }
+        Self { file, before, is_unfinished, synced, number, chunk, chunk_first, slots: Vec::new(), used, last_offset }
     }
 
     /// How many items there are, and one more.
@@ -188,7 +193,8 @@ impl FileCheck {
     /// order.
     fn is_misplaced(&self, item: &Item, behind: Option<i64>) -> bool {
         let place = item.physical_offset;
-        place > self.file.header.end_physical_offset
+        // A power cut may have torn the header of an unfinished file.
+        place > self.file.header.end_physical_offset && !self.is_unfinished
             || behind.is_some_and(|behind| behind < place && behind >= self.last_offset)
     }
 
@@ -275,7 +281,8 @@ impl FileCheck {
     /// A fault of the item being checked.
     fn wrong_item(&self, what: String) -> IndexFault {
         let number = self.number;
-        self.fault(self.file.layout.item_position(number), format!("item {number}: {what}"))
+        let fault = self.fault(self.file.layout.item_position(number), format!("item {number}: {what}"));
+        IndexFault { is_unfinished: self.is_unfinished && number >= self.synced, ..fault }
     }
 
     fn fault(&self, offset: u64, what: String) -> IndexFault {

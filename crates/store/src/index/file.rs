@@ -1,11 +1,12 @@
 //! Reading index files.
 
 use std::io;
-use std::path::PathBuf;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rocketmq_env::{File, RandomReads};
-use rocketmq_log::{LogError, io_failed};
+use rocketmq_env::{File, Fs, RandomReads};
+use rocketmq_log::{LogError, io_failed, sync_failed};
 
 use super::layout::{HEADER_BYTES, Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
 
@@ -22,6 +23,9 @@ pub(super) struct IndexFile {
 
 /// Items store time in seconds, messages in milliseconds.
 const SECOND_MS: i64 = 1_000;
+
+/// Items that a pass over a file reads together.
+const PASS_ITEMS: u32 = 16_384;
 
 /// What a query looks for in a file, and what it has found so far.
 pub(super) struct Search<'a> {
@@ -65,6 +69,24 @@ impl IndexFile {
             count += 1;
         }
         Ok(count)
+    }
+
+    /// Passes the items with these numbers to `each`, in order.
+    pub(super) fn each_item(&self, numbers: Range<u32>, mut each: impl FnMut(u32, Item)) -> Result<(), LogError> {
+        let mut bytes = Vec::new();
+        for first in numbers.clone().step_by(PASS_ITEMS as usize) {
+            bytes.resize((numbers.end - first).min(PASS_ITEMS) as usize * ITEM_BYTES, 0);
+            self.read(&mut bytes, self.layout.item_position(first))?;
+            (first..).zip(bytes.as_chunks().0).for_each(|(number, bytes)| each(number, Item::decode(bytes)));
+        }
+        Ok(())
+    }
+
+    /// Makes what is written durable, the file's name included.
+    pub(super) fn sync(&self, fs: &dyn Fs) -> Result<(), LogError> {
+        self.file.sync_all().map_err(sync_failed(&self.path))?;
+        let directory = self.path.parent().unwrap_or(Path::new("."));
+        fs.sync_dir(directory).map_err(sync_failed(directory))
     }
 
     pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {

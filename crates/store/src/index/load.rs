@@ -6,10 +6,12 @@ use std::sync::Arc;
 use rocketmq_env::{Fs, OpenMode};
 use rocketmq_log::{LogError, LogReader, io_failed, sync_failed};
 
+use super::active::ActiveFile;
 use super::file::IndexFile;
 use super::layout::Layout;
+use super::mark::Mark;
 use super::scan::Scanner;
-use crate::checkpoint::StoreCheckpoint;
+use crate::checkpoint::{INDEX_DISCARDED, StoreCheckpoint};
 use crate::directory::entries;
 use crate::record::record_head;
 use crate::{StoreConfig, StoreError};
@@ -33,6 +35,8 @@ pub(crate) struct IndexFiles {
     pub(super) layout: Layout,
     /// Those that agree with the log, in order.
     pub(super) good: Vec<Arc<IndexFile>>,
+    /// The next file, if its first items can be kept. The indexer continues it.
+    pub(super) shortened: Option<ActiveFile>,
     /// The rest: the first that is inconsistent, and all after it.
     bad: Vec<PathBuf>,
     /// Files of other names, which are left alone.
@@ -42,41 +46,60 @@ pub(crate) struct IndexFiles {
 }
 
 impl IndexFiles {
-    /// Reads the headers of all files, changes nothing.
+    /// Reads the headers of all files, and the items of one that an unclean stop left unfinished. Changes nothing.
     pub(crate) fn load(fs: Arc<dyn Fs>, config: &StoreConfig, context: &CheckContext<'_>) -> Result<Self, StoreError> {
         let (directory, layout) = (config.root.join("index"), Layout::of(config));
         let (paths, strays) = list(&*fs, &directory)?;
-        let (mut good, mut bad) = (Vec::<Arc<IndexFile>>::new(), Vec::new());
-        for path in paths {
-            if bad.is_empty()
-                && let Some(file) = open(&*fs, &path, layout, OpenMode::ReadWrite)?
-                && context.is_good(&file, good.last().map(|file| &**file))?
-                && !(config.message_index_enable && context.follows_gap(&file, good.last().map(|file| &**file))?)
-            {
-                good.push(Arc::new(file));
-            } else {
-                bad.push(path);
+        let (mut good, mut shortened) = (Vec::<Arc<IndexFile>>::new(), None);
+        for path in &paths {
+            let Some(file) = open(&*fs, path, layout, OpenMode::ReadWrite)? else { break };
+            let before = good.last().map(|file| &**file);
+            let overlaps =
+                before.is_some_and(|before| file.header.begin_physical_offset < before.header.end_physical_offset);
+            if overlaps || config.message_index_enable && context.follows_gap(&file, before)? {
+                break;
             }
+            if !context.is_good(&file, before)? {
+                shortened = context.restore(file)?;
+                break;
+            }
+            good.push(Arc::new(file));
         }
-        let items_of_last = items_of_last(&good)?;
-        Ok(Self { fs, directory, layout, good, bad, strays, items_of_last })
+        let bad = paths[good.len() + usize::from(shortened.is_some())..].to_vec();
+        Ok(Self { fs, directory, layout, good, shortened, bad, strays, items_of_last: 0 })
     }
 
-    /// Durably removes the files that index a message at or after `end`, and empty ones.
-    pub(super) fn cut(&mut self, end: i64, checkpoint: &StoreCheckpoint) -> Result<(), StoreError> {
-        let kept = self
-            .good
-            .iter()
-            .take_while(|file| file.header.end_physical_offset < end && file.header.next_item > 1)
-            .count();
-        self.bad.extend(self.good.drain(kept..).map(|file| file.path.clone()));
-        self.items_of_last = items_of_last(&self.good)?;
+    /// Durably removes the items of the messages at or after `end`, from these files and from the `active` one.
+    pub(super) fn cut(
+        &mut self,
+        active: Option<ActiveFile>,
+        (log, end): (&LogReader, i64),
+        checkpoint: &StoreCheckpoint,
+    ) -> Result<(), StoreError> {
+        let kept = self.good.iter().take_while(|file| file.header.end_physical_offset < end).count();
+        let reaching = self.good.split_off(kept);
+        let files = reaching.iter().map(|file| &**file).chain(active.as_ref().map(ActiveFile::file));
+        let mut paths: Vec<_> = files.map(|file| file.path.clone()).collect();
+        let first = reaching.first().map(|file| ActiveFile::resume(IndexFile::clone(file))).transpose()?.or(active);
+        if let Some(first) = first.filter(|first| first.header().begin_physical_offset < end) {
+            self.shortened = first.cut_to(end, log)?;
+        }
+        self.bad.extend(paths.drain(usize::from(self.shortened.is_some())..));
         self.settle(checkpoint)?;
         checkpoint.sync()
     }
 
-    /// Durably removes the unusable files and rewinds the checkpoint accordingly.
+    /// Durably removes the unusable items and files, and rewinds the checkpoint accordingly.
     pub(crate) fn settle(&mut self, checkpoint: &StoreCheckpoint) -> Result<(), StoreError> {
+        if let Some(mut file) = self.shortened.take() {
+            match file.save_cut(&*self.fs) {
+                Ok(()) => self.shortened = Some(file),
+                // Removing it takes no space.
+                Err(error) if error.is_storage_full() => self.bad.insert(0, file.file().path.clone()),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        self.items_of_last = self.count_items_of_last()?;
         // Newest first, so that a crash leaves a contiguous sequence of files.
         while let Some(path) = self.bad.last() {
             self.fs.remove_file(path).map_err(io_failed("remove", path, 0))?;
@@ -86,18 +109,19 @@ impl IndexFiles {
             }
         }
         let on_disk = self.good.iter().rev().find(|file| file.is_full());
-        checkpoint.index_flushed(on_disk.map_or(0, |file| file.header.end_timestamp))
+        checkpoint.index_flushed(on_disk.map_or(0, |file| file.header.end_timestamp))?;
+        // A clean stop has synced this file. If that was Apache's or an earlier release's, no mark says so yet.
+        if let Some(last) = self.good.last().filter(|last| !last.is_full()) {
+            Mark::synced_to(last.header.next_item).write(last)?;
+        }
+        Ok(())
     }
-}
 
-fn items_of_last(files: &[Arc<IndexFile>]) -> Result<usize, LogError> {
-    let last = files.last().map(|last| last.header.end_physical_offset);
-    files
-        .iter()
-        .rev()
-        .filter(|file| Some(file.header.end_physical_offset) == last)
-        .map(|file| file.items_of_last_message())
-        .sum()
+    fn count_items_of_last(&self) -> Result<usize, LogError> {
+        let files = || self.good.iter().map(|file| &**file).chain(self.shortened.as_ref().map(ActiveFile::file));
+        let last = files().next_back().map(|last| last.header.end_physical_offset);
+        files().filter(|file| Some(file.header.end_physical_offset) == last).map(IndexFile::items_of_last_message).sum()
+    }
 }
 
 /// The files that are named by a time, `yyyyMMddHHmmssSSS`, in order, and the others.
@@ -124,14 +148,25 @@ pub(super) fn open(fs: &dyn Fs, path: &Path, layout: Layout, mode: OpenMode) -> 
 }
 
 impl CheckContext<'_> {
-    /// Whether the file after `before` is usable. An empty one is not: it would hide earlier files from queries.
+    /// Whether the file after `before` is usable as it is. An empty one is not: it would hide earlier files from queries.
     fn is_good(&self, file: &IndexFile, before: Option<&IndexFile>) -> Result<bool, LogError> {
         let header = &file.header;
         let is_sane = header.next_item > 1
             && header.next_item <= file.layout.items
-            && header.begin_physical_offset <= header.end_physical_offset
-            && before.is_none_or(|before| before.header.end_physical_offset <= header.begin_physical_offset);
+            && header.begin_physical_offset <= header.end_physical_offset;
         Ok(is_sane && self.is_on_disk(file, before) && self.is_of_log(header.end_physical_offset)?)
+    }
+
+    /// The file with the items that its mark covers and the log still has, if there are any.
+    fn restore(&self, file: IndexFile) -> Result<Option<ActiveFile>, LogError> {
+        let Some(mark) = self.mark_of(&file)? else { return Ok(None) };
+        let Some(restored) = ActiveFile::restore(file, mark)? else { return Ok(None) };
+        restored.cut_to(self.log.end() as i64, self.log)
+    }
+
+    /// The file's mark, unless a rebuild has discarded the index.
+    pub(super) fn mark_of(&self, file: &IndexFile) -> Result<Option<Mark>, LogError> {
+        if self.index_msg_timestamp == INDEX_DISCARDED { Ok(None) } else { Mark::read(file) }
     }
 
     /// Whether a file is missing between the two, as the first keys after `before` show.
@@ -150,8 +185,8 @@ impl CheckContext<'_> {
         Ok(is_expired || record_head(&mut self.log.cursor(), end_physical_offset)?.is_some())
     }
 
-    /// After an unclean stop only files covered by the checkpoint are known to be on disk: full files, and only the
-    /// first of those that end in the same millisecond.
+    /// After an unclean stop only files covered by the checkpoint are known to be whole on disk: full files, and only
+    /// the first of those that end in the same millisecond.
     pub(super) fn is_on_disk(&self, file: &IndexFile, before: Option<&IndexFile>) -> bool {
         let end = file.header.end_timestamp;
         let is_claimed = end < self.index_msg_timestamp

@@ -3,17 +3,18 @@
 //!
 //! The indexer follows the writers with its own position in the commit log, so puts never wait for it: an index that
 //! cannot be written lags, and reads the log later for the keys that were not handed over.
-//! It polls every [`INTERVAL`], and a query first lets it catch up.
+//! It polls every [`INTERVAL`]. A query first lets it catch up, and fails if it cannot.
 //!
-//! A file is synced when it is full, and then the checkpoint advances. After an unclean stop, files that the checkpoint
-//! does not cover are dropped and rebuilt from the log in the background. So is any file that is inconsistent with the
-//! log.
+//! A file is synced when it is full, and then the checkpoint advances. The file being written has [its own](mark)
+//! checkpoint. After an unclean stop it keeps the items that this covers, and the rest is indexed again from the log in
+//! the background. So is any file that is inconsistent with the log.
 
 mod active;
 mod check;
 mod file;
 mod layout;
 mod load;
+mod mark;
 mod scan;
 mod sizes;
 #[cfg(test)]
@@ -26,7 +27,7 @@ use std::thread;
 use std::time::Duration;
 
 use chrono::DateTime;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rocketmq_env::{Clock, Parker, Worker};
 use rocketmq_log::{LogError, LogReader, io_failed};
 
@@ -48,10 +49,8 @@ pub(crate) use sizes::layout_on_disk;
 
 /// How often the indexer looks for new messages.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// How many bytes a query lets the indexer catch up before it returns what is indexed.
-const QUERY_CATCH_UP_BYTES: u64 = 32 * 1024 * 1024;
-/// The same limit for a clean shutdown; the next start resumes from there.
-const CLOSE_CATCH_UP_BYTES: u64 = 512 * 1024 * 1024;
+/// The most bytes of the log that a query or a clean shutdown waits for the indexer to read.
+const CATCH_UP_BYTES: u64 = 512 * 1024 * 1024;
 
 /// The result of a key lookup. (`QueryOffsetResult`)
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -74,6 +73,8 @@ pub(crate) struct Index {
     checkpoint: Arc<StoreCheckpoint>,
     health: Arc<Health>,
     max_count: usize,
+    /// Written by a truncation, which reuses the numbers of items. Read by whoever uses a file without `state`.
+    uncut: RwLock<()>,
     state: Mutex<State>,
     stopping: AtomicBool,
     /// Nothing may be written yet.
@@ -109,16 +110,15 @@ impl Index {
         files: IndexFiles,
         is_held: bool,
     ) -> io::Result<Arc<Self>> {
-        // From the last message itself on: the files may lack some of its keys.
-        let last = files.good.last().map_or(0, |file| file.header.end_physical_offset);
-        let state = State {
+        let mut state = State {
             files,
             active: None,
-            scanner: Scanner::new(u64::try_from(last).unwrap_or(0)),
+            scanner: Scanner::default(),
             pending: Vec::new(),
-            resumed: last,
+            resumed: 0,
             is_released: false,
         };
+        state.resume();
         let index = Arc::new(Self {
             clock,
             log: history.integrity.log.clone(),
@@ -127,6 +127,7 @@ impl Index {
             checkpoint,
             health,
             max_count: config.max_msgs_num_batch,
+            uncut: RwLock::default(),
             state: Mutex::new(state),
             stopping: AtomicBool::new(false),
             is_held: AtomicBool::new(is_held),
@@ -176,8 +177,29 @@ impl Index {
 
     /// Indexes what is left, and makes all files durable.
     pub(crate) fn close(&self) -> Result<(), StoreError> {
-        self.catch_up(CLOSE_CATCH_UP_BYTES)?;
-        self.seal(&mut self.state.lock())
+        match self.catch_up(CATCH_UP_BYTES) {
+            // The next start resumes from here.
+            Ok(()) | Err(StoreError::IndexBehind { .. }) => self.seal(&mut self.state.lock()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes the items of the file being written durable, so that a power cut does not lose them. One thread calls this.
+    pub(crate) fn sync_items(&self) -> Result<(), StoreError> {
+        let _uncut = self.uncut.read();
+        let mut state = self.state.lock();
+        let fs = Arc::clone(&state.files.fs);
+        let Some(active) = &mut state.active else { return Ok(()) };
+        let Some(covered) = active.begin_sync()? else { return Ok(()) };
+        let file = active.file().clone();
+        // Neither the indexer nor queries wait for the disk.
+        drop(state);
+        file.sync(&*fs).inspect_err(|error| self.health.require_recovery(error))?;
+        // After an earlier failure, a sync proves nothing.
+        self.health.trusted()?;
+        let mut state = self.state.lock();
+        let same_file = state.active.as_mut().filter(|active| active.file().path == file.path);
+        Ok(same_file.map_or(Ok(()), |active| active.end_sync(&covered))?)
     }
 
     /// Releases the files. A query in flight can no longer create any.
@@ -205,8 +227,8 @@ impl Index {
         is_match: &mut dyn FnMut(i64) -> Result<bool, LogError>,
     ) -> Result<QueryResult, StoreError> {
         rocketmq_env::event_loop::assert_outside("the key index");
-        // Indexed messages stay searchable even if index writes fail.
-        let _ = self.catch_up(QUERY_CATCH_UP_BYTES);
+        let _uncut = self.uncut.read();
+        self.catch_up_for_query()?;
         let max_count = max_count.min(self.max_count);
         let log_start = self.log.start() as i64;
         let hash = key.hash(topic);
@@ -262,20 +284,19 @@ impl Index {
         outcome.map_err(|error: LogError| error.into())
     }
 
-    /// Follows a log truncation. A file that reaches beyond `end` is rebuilt in the background.
+    /// Follows a log truncation.
     pub(crate) fn cut(&self, end: i64) -> Result<(), StoreError> {
+        let _alone = self.uncut.write();
         let state = &mut *self.state.lock();
         if state.last_header().is_none_or(|last| last.end_physical_offset < end) {
             state.pending.retain(|entry| entry.physical_offset < end);
             state.scanner.at = state.scanner.at.min(end as u64);
             return Ok(());
         }
-        state.files.good.extend(state.active.take().map(ActiveFile::into_file));
-        state.files.cut(end, &self.checkpoint)?;
-        state.pending.clear();
-        state.resumed = state.last_header().map_or(0, |last| last.end_physical_offset);
-        state.scanner = Scanner::new(state.resumed as u64);
-        Ok(())
+        let outcome = state.files.cut(state.active.take(), (&self.log, end), &self.checkpoint);
+        // Also after a failure, so that the indexer knows what the files lack.
+        state.resume();
+        outcome
     }
 
     /// Indexes all that the log has now.
@@ -283,20 +304,29 @@ impl Index {
         self.catch_up(u64::MAX)
     }
 
-    /// Indexes what the log has now, `max_bytes` of it at most.
+    /// Fails unless all that the log has now is indexed, because a query would miss messages.
+    fn catch_up_for_query(&self) -> Result<(), StoreError> {
+        // A read-only store has stopped its indexer, so a later query would find the index as far behind.
+        let max_bytes = if self.stopping.load(Ordering::Acquire) { u64::MAX } else { CATCH_UP_BYTES };
+        self.catch_up(max_bytes).map_err(|error| match error {
+            StoreError::IndexBehind { .. } | StoreError::Closed => error,
+            error => StoreError::IndexStalled { source: Box::new(error) },
+        })
+    }
+
+    /// Indexes what the log has now. Fails at once if that means reading more than `max_bytes` of it.
     fn catch_up(&self, max_bytes: u64) -> Result<(), StoreError> {
         let end = self.log.end();
-        if self.worker.get().is_none() || self.is_held() {
+        if self.worker.get().is_none() || self.state.lock().covers(end) {
             return Ok(());
         }
-        let start = {
-            let state = self.state.lock();
-            if state.scanner.at >= end && state.pending.is_empty() && !state.is_released {
-                return Ok(());
+        // The first step precedes the limit, because it takes all keys that were handed over without reading the log.
+        while let Some(at) = self.step()?.filter(|at| *at < end) {
+            let bytes = end.saturating_sub(at.max(self.log.start()));
+            if bytes > max_bytes {
+                return Err(StoreError::IndexBehind { bytes });
             }
-            state.scanner.at
-        };
-        while self.step()?.is_some_and(|at| at < end && at.saturating_sub(start) < max_bytes) {}
+        }
         Ok(())
     }
 
@@ -314,11 +344,16 @@ impl Index {
             state.drop_resumed();
         }
         while !state.pending.is_empty() {
+            // A start on a full disk may still fill the memory of its last file.
+            if self.is_held() && !state.has_room() {
+                let reason = "the key index has to write a file".to_owned();
+                return Err(StoreError::NoRoomToStart { reason });
+            }
             self.ensure_capacity(state)?;
             let State { active, pending, .. } = state;
             let taken = active.as_mut().map_or(0, |active| active.append_all(pending));
             pending.drain(..taken);
-            if state.active.as_ref().is_some_and(ActiveFile::is_full) {
+            if state.active.as_ref().is_some_and(ActiveFile::is_full) && !self.is_held() {
                 self.seal(state)?;
             }
         }
@@ -367,8 +402,8 @@ impl Index {
     fn seal(&self, state: &mut State) -> Result<(), StoreError> {
         state.active.as_mut().map_or(Ok(()), ActiveFile::write)?;
         let Some(active) = state.active.take() else { return Ok(()) };
-        if let Err(error) = active.sync(&*state.files.fs) {
-            // Its state on disk is unknown. It still serves queries, and the next start rebuilds it.
+        if let Err(error) = active.file().sync(&*state.files.fs) {
+            // Its state on disk is unknown. It still serves queries, and the next start checks its items.
             self.health.require_recovery(&error);
         }
         let file = active.into_file();
@@ -382,6 +417,28 @@ impl Index {
 }
 
 impl State {
+    /// Continues where the files end, after a start or a truncation.
+    fn resume(&mut self) {
+        self.active = self.files.shortened.take();
+        self.pending.clear();
+        // From the last message itself on: the files may lack some of its keys.
+        self.resumed = self.last_header().map_or(0, |last| last.end_physical_offset);
+        self.scanner = Scanner::new(u64::try_from(self.resumed).unwrap_or(0));
+    }
+
+    /// Whether all messages before `end` are indexed.
+    fn covers(&self, end: u64) -> bool {
+        self.scanner.at >= end && self.pending.is_empty() && !self.is_released
+    }
+
+    /// Whether an item can be added without a write.
+    fn has_room(&self) -> bool {
+        match &self.active {
+            Some(active) => !active.is_full() && !active.tail_is_full(),
+            None => self.files.good.last().is_some_and(|last| !last.is_full()),
+        }
+    }
+
     fn last_header(&self) -> Option<Header> {
         let active = self.active.as_ref().map(|active| *active.header());
         active.or_else(|| self.files.good.last().map(|file| file.header))

@@ -15,7 +15,7 @@ use rocketmq_log::{ListedFiles, sync_failed};
 use super::archive::restore_manifests;
 use super::queue_units::QueueUnits;
 use super::verify::{VerifyReport, verify_log};
-use crate::checkpoint::StoreCheckpoint;
+use crate::checkpoint::{INDEX_DISCARDED, StoreCheckpoint};
 use crate::deletion::DeletedTopics;
 use crate::directory::{io_at, lock, write_abort};
 use crate::record::has_queue_offset;
@@ -65,7 +65,7 @@ pub fn rebuild(
     let checkpoint = StoreCheckpoint::open(&**fs, root)?;
     write_abort(&**fs, root)?;
     checkpoint.forget_queues()?;
-    checkpoint.index_flushed(0)?;
+    checkpoint.index_flushed(INDEX_DISCARDED)?;
     checkpoint.sync()?;
     restore_manifests(fs, root, log_start)?;
     let directories = TopicDirectories::load(Arc::clone(fs), root, &mut Vec::new())?;

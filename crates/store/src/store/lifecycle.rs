@@ -153,7 +153,6 @@ impl MessageStore {
         let root = config.root.clone();
         let no_thread = |source| io_at("start the threads of", &root)(source);
         let checkpoint = Arc::new(checkpoint);
-        let syncer = QueueSyncer::start(&clock, &queues, &checkpoint).map_err(no_thread)?;
         queues.start(parker.unparker())?;
         let last_store_timestamp = recovered.progress.store_timestamp;
         let offsets = NextOffsets::of_all(&queues.slots());
@@ -192,6 +191,7 @@ impl MessageStore {
             pending_writes.is_some(),
         )
         .map_err(no_thread)?;
+        let syncer = QueueSyncer::start(&clock, &queues, &checkpoint, Arc::clone(&index)).map_err(no_thread)?;
         let background = Arc::new(Background {
             clock: Arc::clone(&clock),
             commit_log: Arc::clone(&commit_log),

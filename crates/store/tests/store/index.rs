@@ -1,11 +1,11 @@
 //! Messages are found by their keys: at once, over many files, after every kind of stop, and in spite of broken disks.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rocketmq_env::{Fault, FaultFs, Fs, OpenMode, Operation, VirtualClock};
-use rocketmq_store::{IndexKey, MessageStore, RetentionConfig, StoreConfig, StoreError};
+use rocketmq_env::{Fault, FaultFs, Fs, OpenMode, Operation, OsFs, VirtualClock};
+use rocketmq_store::{IndexKey, MessageStore, RetentionConfig, StoreConfig, StoreError, rebuild, verify};
 
 use crate::common::*;
 
@@ -26,6 +26,38 @@ impl Fixture {
         open_with(small("/store"), &self.fs, &self.clock).unwrap()
     }
 
+    /// With one index file for all keys of a test.
+    fn open_large(&self) -> Arc<MessageStore> {
+        open_with(large(), &self.fs, &self.clock).unwrap()
+    }
+
+    /// Waits for a checkpoint after which a power cut leaves all these messages in the index.
+    fn checkpoint(&self, store: &MessageStore, count: usize) {
+        assert_eq!(find(store, &format!("order-{}", count - 1)).len(), 1);
+        until("the items are synced", || {
+            self.clock.advance(Duration::from_secs(61));
+            (0..8).all(|seed| self.kept_by_start(|fs| fs.power_cut(seed)) == count)
+        });
+    }
+
+    /// How many messages a start on a copy of the disk finds without reading keys from the log.
+    fn kept_by_start(&self, stop: impl FnOnce(&FaultFs)) -> usize {
+        let fs = self.fs.fork();
+        stop(&fs);
+        let config = StoreConfig { message_index_enable: false, ..large() };
+        let store = open_with(config, &fs, &Arc::new(VirtualClock::new(START_MS))).unwrap();
+        (0..).take_while(|number| find(&store, &format!("order-{number}")).len() == 1).count()
+    }
+
+    fn assert_no_faults(&self) {
+        let report = verify(&large(), &self.fs.process(), |_, _| ()).unwrap();
+        assert_eq!((report.fault_count, report.unindexed), (0, 0), "{report:?}");
+    }
+
+    fn last_file(&self) -> PathBuf {
+        Path::new("/store/index").join(self.files().last().unwrap())
+    }
+
     /// Names of the index files, in order.
     fn files(&self) -> Vec<String> {
         let entries = self.fs.read_dir(Path::new("/store/index")).unwrap_or_default();
@@ -37,6 +69,15 @@ impl Fixture {
     fn fail(&self, operation: Operation, times: u64) {
         self.fs.inject(Fault { operation, path_contains: "/index".to_owned(), after: 0, times, os_error: Some(EIO) });
     }
+}
+
+fn large() -> StoreConfig {
+    StoreConfig { max_index_num: 1_000, ..small("/store") }
+}
+
+/// Where an item is in a file with the 7 slots of [`small`].
+fn item_at(number: u64) -> u64 {
+    40 + 4 * 7 + 20 * number
 }
 
 /// Puts messages that each have a unique key, two keys and a tag; 19 items fit into a file. Returns where they are.
@@ -210,7 +251,7 @@ fn a_store_that_is_not_to_index_finds_what_was_indexed_before_and_makes_up_for_t
 }
 
 #[test]
-fn after_an_unclean_stop_full_files_stay_and_the_last_is_made_again() {
+fn after_an_unclean_stop_full_files_stay_and_one_without_a_checkpoint_is_made_again() {
     let fixture = Fixture::new();
     let store = fixture.open();
     let mut places = Vec::new();
@@ -228,6 +269,146 @@ fn after_an_unclean_stop_full_files_stay_and_the_last_is_made_again() {
     assert_eq!(fixture.files(), before[..4]);
     drop(store);
     assert_found(&fixture.open(), &places);
+}
+
+#[test]
+fn a_kill_or_a_power_cut_keeps_the_keys_up_to_the_last_checkpoint() {
+    let fixture = Fixture::new();
+    let mut places = Vec::new();
+    for round in 0..4 {
+        let store = fixture.open_large();
+        assert_found(&store, &places);
+        places.extend(put_keyed(&store, places.len()..places.len() + 10));
+        fixture.checkpoint(&store, places.len());
+        assert_eq!(fixture.kept_by_start(FaultFs::kill_process), places.len());
+        places.extend(put_keyed(&store, places.len()..places.len() + 3));
+        store.flush().unwrap();
+        if round % 2 == 0 { fixture.fs.kill_process() } else { fixture.fs.power_cut(round) }
+    }
+    let store = fixture.open_large();
+    assert_found(&store, &places);
+    store.close().unwrap();
+    assert_eq!(fixture.files().len(), 1);
+    fixture.assert_no_faults();
+}
+
+#[test]
+fn items_that_were_written_and_not_synced_count_only_if_all_of_them_are_there() {
+    let fixture = Fixture::new();
+    let store = fixture.open_large();
+    let mut places = put_keyed(&store, 0..10);
+    fixture.checkpoint(&store, 10);
+    places.extend(put_keyed(&store, 10..20));
+    assert_found(&store, &places);
+    fixture.fail(Operation::Sync, u64::MAX);
+    until("the items are written", || {
+        fixture.clock.advance(Duration::from_secs(61));
+        fixture.kept_by_start(|fs| (fs.heal(), fs.kill_process()).1) == 20
+    });
+    let kept: Vec<_> = (0..40).map(|seed| fixture.kept_by_start(|fs| (fs.heal(), fs.power_cut(seed)).1)).collect();
+    assert!(kept.contains(&10) && kept.iter().all(|kept| [10, 20].contains(kept)), "{kept:?}");
+    // The next start syncs them, although the system has taken them for clean since the failure.
+    fixture.fs.kill_process();
+    fixture.fs.heal();
+    let _restarted = fixture.open_large();
+    assert!((0..8).all(|seed| fixture.kept_by_start(|fs| fs.power_cut(seed)) == 20));
+}
+
+#[test]
+fn a_file_that_another_broker_has_continued_and_closed_outlasts_a_kill() {
+    let fixture = Fixture::new();
+    let store = fixture.open_large();
+    put_keyed(&store, 0..10);
+    store.close().unwrap();
+    // Apache's broker and earlier releases leave item 0 empty.
+    fixture.fs.open(&fixture.last_file(), OpenMode::ReadWrite).unwrap().zero_range(item_at(0), 20).unwrap();
+    let _running = fixture.open_large();
+    assert_eq!(fixture.kept_by_start(FaultFs::kill_process), 10);
+}
+
+#[test]
+fn a_truncation_keeps_the_keys_before_it_and_no_power_cut_brings_back_the_others() {
+    for seed in 0..8 {
+        let fixture = Fixture::new();
+        let store = fixture.open_large();
+        let mut places = put_keyed(&store, 0..20);
+        fixture.checkpoint(&store, 20);
+        store.truncate(places[12]).unwrap();
+        assert_eq!(fixture.kept_by_start(|fs| fs.power_cut(seed)), 12);
+        // These have the sizes, and so the places, of the removed ones.
+        let others = put_keyed(&store, 50..60);
+        store.flush().unwrap();
+        fixture.fs.power_cut(seed);
+        let store = fixture.open_large();
+        places.truncate(12);
+        assert_found(&store, &places);
+        assert_eq!(Vec::from_iter((50..60).flat_map(|number| find(&store, &format!("order-{number}")))), others);
+        store.close().unwrap();
+        fixture.assert_no_faults();
+    }
+}
+
+#[test]
+fn damage_in_an_unfinished_file_hides_no_message_or_is_reported() {
+    let fixture = Fixture::new();
+    let store = fixture.open_large();
+    let places = put_keyed(&store, 0..10);
+    fixture.checkpoint(&store, 10);
+    fixture.fs.kill_process();
+    for at in (0..item_at(2)).chain(item_at(20)..item_at(22)).chain(item_at(40)..item_at(41)) {
+        let damaged = Fixture { fs: fixture.fs.fork(), ..Fixture::new() };
+        damaged.fs.corrupt(&damaged.last_file(), at, 0x10).unwrap();
+        let before = verify(&large(), &damaged.fs.process(), |_, _| ()).unwrap();
+        let store = damaged.open_large();
+        let is_complete = (0..10).all(|number| find(&store, &format!("ID{number:030}")) == [places[number]]);
+        store.close().unwrap();
+        let after = verify(&large(), &damaged.fs.process(), |_, _| ()).unwrap();
+        // As in a full file, no checksum covers a synced item.
+        assert!(is_complete && after.fault_count == 0 || at >= item_at(1), "byte {at}: {after:?}");
+        assert!(after.fault_count == 0 || before.fault_count > 0, "byte {at}: {after:?}");
+    }
+}
+
+#[test]
+fn a_rebuild_keeps_nothing_of_an_unfinished_file() {
+    let fixture = Fixture::new();
+    let store = fixture.open_large();
+    put_keyed(&store, 0..10);
+    fixture.checkpoint(&store, 10);
+    fixture.fs.kill_process();
+    // The time of an item, which no start checks.
+    fixture.fs.corrupt(&fixture.last_file(), item_at(5) + 14, 0x10).unwrap();
+    rebuild(&large(), &fixture.fs.process(), &(fixture.clock.clone() as _), |_, _| ()).unwrap();
+    fixture.assert_no_faults();
+}
+
+#[test]
+fn a_lookup_fails_while_the_index_is_far_behind_but_a_store_that_is_only_read_catches_up() {
+    let directory = tempfile::tempdir().unwrap();
+    let (config, clock) = (StoreConfig::new(directory.path()), Arc::new(VirtualClock::new(START_MS)));
+    let open = |config| MessageStore::open(config, Arc::new(OsFs), clock.clone()).unwrap();
+    let store = open(StoreConfig { message_index_enable: false, ..config.clone() });
+    let body = vec![0; 4_000_000];
+    for _ in 0..140 {
+        put(&store, "Topic", 0, &body).unwrap();
+    }
+    let places = put_keyed(&store, 0..1);
+    store.close().unwrap();
+
+    let read_only = MessageStore::open_read_only(config.clone(), Arc::new(OsFs), clock.clone()).unwrap();
+    assert_eq!(find(&read_only, "order-0"), places);
+    read_only.close().unwrap();
+
+    let store = open(config);
+    let error = store.query("Topic", "order-0", 64, 0, i64::MAX).unwrap_err();
+    assert!(matches!(error, StoreError::IndexBehind { .. }), "{error:?}");
+    until("the indexer has caught up", || {
+        clock.advance(Duration::from_millis(200));
+        store
+            .query("Topic", "order-0", 64, 0, i64::MAX)
+            .inspect(|found| assert_eq!(found.physical_offsets, places))
+            .is_ok()
+    });
 }
 
 #[test]
@@ -288,10 +469,11 @@ fn an_index_that_cannot_be_written_falls_behind_and_catches_up() {
         let store = fixture.open();
         fixture.fail(operation, u64::MAX);
         let mut places = put_keyed(&store, 0..10);
-        assert_eq!(find(&store, "order-9"), NOTHING, "{operation:?}");
-        fixture.clock.advance(Duration::from_secs(1));
-        let error = store.query("Topic", "order-9", 64, 0, i64::MAX);
-        assert!(error.is_ok(), "{operation:?}: a query answers with what there is");
+        for _ in 0..2 {
+            let error = store.query("Topic", "order-9", 64, 0, i64::MAX).unwrap_err();
+            assert!(matches!(error, StoreError::IndexStalled { .. }), "{operation:?}: {error:?}");
+            fixture.clock.advance(Duration::from_secs(1));
+        }
         fixture.fs.heal();
         places.extend(put_keyed(&store, 10..20));
         assert_found(&store, &places);
@@ -314,7 +496,7 @@ fn a_clean_stop_tells_of_an_index_that_cannot_be_written() {
 }
 
 #[test]
-fn a_file_whose_fsync_failed_is_made_again_by_the_next_start() {
+fn a_file_whose_fsync_failed_is_written_again_by_the_next_start() {
     for operation in [Operation::Sync, Operation::SyncDir] {
         let fixture = Fixture::new();
         let store = fixture.open();
@@ -330,7 +512,9 @@ fn a_file_whose_fsync_failed_is_made_again_by_the_next_start() {
         drop(store);
         let config = StoreConfig { message_index_enable: false, ..small("/store") };
         drop(open_with(config, &fixture.fs, &fixture.clock).unwrap());
-        assert_eq!(fixture.files(), [""; 0], "{operation:?}: of {before:?} none is known to be on disk");
+        assert_eq!(fixture.files(), before[..1], "{operation:?}: the later ones are not known to be on disk");
+        fixture.open().close().unwrap();
+        fixture.fs.power_cut(0);
         assert_found(&fixture.open(), &places);
     }
 }

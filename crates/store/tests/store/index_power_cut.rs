@@ -1,13 +1,13 @@
-//! The power goes off at any call, again and again: what was flushed is found by its key, and no key
-//! finds another message. `POWER_CUT_SEEDS=n` runs n seeds, `POWER_CUT_FIRST_SEED=n` others.
+//! The power goes off at any call, again and again, between checkpoints and truncations: what was flushed is found by its
+//! key, and no key finds another message. `POWER_CUT_SEEDS=n` runs n seeds, `POWER_CUT_FIRST_SEED=n` others.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::message::java_string_hash;
 use rocketmq_env::{FaultFs, VirtualClock};
-use rocketmq_store::{FlushDiskType, MessageStore, PutBatch, StoreConfig};
+use rocketmq_store::{FlushDiskType, MessageStore, PutBatch, StoreConfig, verify};
 
 use crate::common::random::Random;
 use crate::common::*;
@@ -23,7 +23,8 @@ fn hash(key: &str) -> u32 {
 #[derive(Default)]
 struct Model {
     put: HashMap<String, Vec<u8>>,
-    durable: HashSet<String>,
+    /// With the end of its batch.
+    durable: HashMap<String, i64>,
 }
 
 impl Model {
@@ -37,7 +38,7 @@ impl Model {
             };
             let (own, others): (Vec<_>, Vec<_>) = places.iter().map(found).partition(|found| found == body);
             assert!(own.len() <= 1, "{context}: {key} is found at {places:?}");
-            assert!(!own.is_empty() || !self.durable.contains(key), "{context}: {key} was acknowledged");
+            assert!(!own.is_empty() || !self.durable.contains_key(key), "{context}: {key} was acknowledged");
             for other in others {
                 // A body begins with its key. Once in 20,000 runs two keys share their hash.
                 let other = String::from_utf8(other).unwrap().trim_end_matches('x').to_owned();
@@ -66,13 +67,22 @@ impl Model {
                 if store.wait_flushed(ticket.end, Duration::from_secs(3600)).is_err() {
                     return true;
                 }
-                self.durable.extend(keys);
+                self.durable.extend(keys.into_iter().map(|key| (key, ticket.end)));
             }
             if random.below(5) == 0 {
                 clock.advance(Duration::from_secs(1));
             }
-            if random.below(9) == 0 {
+            if random.below(4) == 0 {
                 let _maybe_off = store.query("Topic", "k", 64, 0, i64::MAX);
+            }
+            if random.below(25) == 0 {
+                let Ok(end) = store.record_boundary((ticket.end - random.below(6_000) as i64).max(0)) else {
+                    return true;
+                };
+                self.durable.retain(|_, batch_end| *batch_end <= end);
+                if store.truncate(end).is_err() {
+                    return true;
+                }
             }
         }
         random.below(3) > 0
@@ -84,10 +94,17 @@ fn run(seed: u64) {
     let fs = FaultFs::new();
     let clock = Arc::new(VirtualClock::new(START_MS));
     let mut model = Model::default();
+    // In a larger file, checkpoints cover only a part of the items.
+    let max_index_num = [20, 150, 5_000][random.below(3) as usize];
     for life in 0..LIVES {
         let context = format!("seed-{seed}-life-{life}");
         let appends = [FlushDiskType::SyncFlush, FlushDiskType::AsyncFlush][random.below(2) as usize];
-        let config = || StoreConfig { flush_disk_type: appends, ..small("/store") };
+        let config = || StoreConfig {
+            flush_disk_type: appends,
+            max_index_num,
+            flush_consume_queue_thorough_interval: Duration::from_secs(1),
+            ..small("/store")
+        };
         fs.power_off_at(fs.calls() + 1 + random.below(400));
         if let Ok(store) = open_with(config(), &fs, &clock) {
             let dies = model.live(&store, &clock, &mut random, &context);
@@ -104,6 +121,8 @@ fn run(seed: u64) {
         model.check(&store, &context);
         if random.below(2) == 0 {
             store.close().unwrap();
+            let report = verify(&config(), &fs.process(), |_, _| ()).unwrap();
+            assert_eq!((report.fault_count, report.unindexed), (0, 0), "{context}: {report:?}");
         } else {
             fs.kill_process();
         }

@@ -231,7 +231,11 @@ pub(super) fn identity(message: &MessageRecord<'_>) -> String {
 fn has_successor(store: &MessageStore, message: &MessageRecord<'_>, topic: &str, key: &str) -> Attempt<bool> {
     let mut buffer = Vec::new();
     for topic in [topic, names::TIMER_TOPIC] {
-        let found = store.query(topic, IndexKey::Unique(key), 8, message.store_timestamp, i64::MAX)?;
+        let found = match store.query(topic, IndexKey::Unique(key), 8, message.store_timestamp, i64::MAX) {
+            // A rebuild can take an hour. A duplicate does less harm than all timers waiting for that.
+            Err(error) if error.is_index_incomplete() => return Ok(false),
+            found => found?,
+        };
         for position in found.physical_offsets.into_iter().filter(|position| *position > message.physical_offset) {
             let Some(other) = read_record(store, position, &mut buffer)? else { continue };
             if identity(&other) == identity(message)
