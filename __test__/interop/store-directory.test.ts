@@ -243,6 +243,32 @@ describe('a store directory', () => {
     assertKept(ours, await visit(apache, async () => {}), "Apache's")
   })
 
+  it("with a topic that was created for batches is served by ours, and then by Apache's", async () => {
+    using directory = new TemporaryDirectory()
+    const [batches, count] = ['Batches', 200]
+    const sends = { topic: batches, group: 'writers', count, bytes: 100 }
+    let written: Map<number, ReceivedRow>
+    {
+      await using ours = await native(directory.path)
+      const { nameServer, address: brokerAddress } = ours
+      await java.createTopic({ nameServer, brokerAddress, topic: batches, queues: QUEUES, queueType: 'BatchCQ' })
+      await java.produce({ ...sends, nameServer, from: 0, batch: 50 })
+      const sent = await java.produce({ ...sends, nameServer, from: count, autoBatch: true })
+      await using member = await java.join({ nameServer, topic: batches, group: 'on_ours' })
+      written = await arrived(member, 0, 2 * count)
+      for (const { index, msgId, queueId, queueOffset } of sent) {
+        const row = written.get(index)!
+        assert.deepEqual([row.msgId, row.queueId, row.queueOffset], [msgId, queueId, queueOffset])
+      }
+      await stopped(ours.server)
+    }
+    await using theirs = await apache(directory.path)
+    await java.produce({ ...sends, nameServer: theirs.nameServer, from: 2 * count, autoBatch: true })
+    await using member = await java.join({ nameServer: theirs.nameServer, topic: batches, group: 'on_theirs' })
+    const rows = await arrived(member, 0, 3 * count)
+    for (const [index, row] of written) assert.deepEqual(essence(rows.get(index)!), essence(row))
+  })
+
   it("written by Apache's broker is served by ours message for message", () => move(apache, stopped, native))
   it("left by Apache's broker when it was killed is recovered by ours", () => move(apache, killed, native))
   it("written by our broker is served by Apache's message for message", () => move(native, stopped, apache))

@@ -40,6 +40,14 @@ describe('what is read from a broker', () => {
     assert.deepEqual(await second.admin.describe(), described)
   })
 
+  it('has the queue type that its topic was declared with, so a second apply changes nothing', async () => {
+    await using setup = await setUpSecured([])
+    const topics = { Logs: { queues: 2, attributes: { 'queue.type': 'BatchCQ' } } }
+    await setup.admin.apply({ topics })
+    assert.deepEqual((await setup.admin.describe()).topics, topics)
+    assert.deepEqual(await setup.admin.apply({ topics }), [])
+  })
+
   it('is described without what cannot be made again, with a warning for each', async () => {
     await using first = await setUpSecured([])
     await using second = await setUpSecured([])

@@ -109,7 +109,13 @@ export class JavaClient implements Client {
   }
 
   /** mqadmin updateTopic -b. */
-  createTopic(request: { nameServer: string; brokerAddress: string; topic: string; queues: number }): Promise<void> {
+  createTopic(request: {
+    nameServer: string
+    brokerAddress: string
+    topic: string
+    queues: number
+    queueType?: string
+  }): Promise<void> {
     return this.#process.ask('createTopic', request)
   }
 

@@ -20,6 +20,9 @@ final class Admin {
         DefaultMQAdminExt admin = start(request);
         try {
             TopicConfig topic = new TopicConfig(request.getString("topic"), queues, queues);
+            if (request.containsKey("queueType")) {
+                topic.getAttributes().put("+queue.type", request.getString("queueType"));
+            }
             admin.createAndUpdateTopicConfig(request.getString("brokerAddress"), topic);
         } finally {
             admin.shutdown();

@@ -3,7 +3,9 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.common.compression.CompressionType;
 import org.apache.rocketmq.common.message.Message;
@@ -12,8 +14,8 @@ import org.apache.rocketmq.common.message.MessageQueue;
 /**
  * Sends messages with bodies of {@link Bodies}. Fields: nameServer, topic, group, from, count, bytes; and, each
  * optional: tags, keys, properties (text fields of a message), compress (ZLIB, LZ4, ZSTD: every body is compressed),
- * batch (messages a request), oneway, brokerName with queueId, delay (delayTimeLevel, delayTimeSec, delayMs or
- * deliverTimeMs). The result has a row for each SendResult.
+ * batch (messages a request), autoBatch, oneway, brokerName with queueId, delay (delayTimeLevel, delayTimeSec, delayMs
+ * or deliverTimeMs). The result has a row for each SendResult.
  */
 final class Produce {
     private final JSONObject request;
@@ -25,6 +27,7 @@ final class Produce {
         this.producer = new DefaultMQProducer(request.getString("group"));
         PeerClient.connect(producer, request);
         producer.setSendMsgTimeout(10_000);
+        producer.setAutoBatch(request.getBooleanValue("autoBatch"));
         String compress = request.getString("compress");
         if (compress == null) {
             producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
@@ -38,7 +41,11 @@ final class Produce {
         Produce produce = new Produce(request);
         produce.producer.start();
         try {
-            produce.sendAll();
+            if (request.getBooleanValue("autoBatch")) {
+                produce.sendAllAtOnce();
+            } else {
+                produce.sendAll();
+            }
         } finally {
             // Netty's threads take up to three seconds to end; nobody has to wait for them.
             new Thread(produce.producer::shutdown, "producer-shutdown").start();
@@ -67,6 +74,30 @@ final class Produce {
                 messages.add(message(index));
             }
             send(first, messages);
+        }
+    }
+
+    /** Asynchronous sends, which the producer gathers into batches. */
+    private void sendAllAtOnce() throws Exception {
+        int from = request.getIntValue("from");
+        List<CompletableFuture<SendResult>> results = new ArrayList<>();
+        for (int index = from; index < from + request.getIntValue("count"); index++) {
+            CompletableFuture<SendResult> result = new CompletableFuture<>();
+            results.add(result);
+            producer.send(message(index), new SendCallback() {
+                @Override
+                public void onSuccess(SendResult sent) {
+                    result.complete(sent);
+                }
+
+                @Override
+                public void onException(Throwable error) {
+                    result.completeExceptionally(error);
+                }
+            });
+        }
+        for (int at = 0; at < results.size(); at++) {
+            row(from + at, results.get(at).get());
         }
     }
 

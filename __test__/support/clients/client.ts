@@ -56,6 +56,8 @@ export interface ProduceRequest {
   readonly compress?: 'ZLIB' | 'LZ4' | 'ZSTD'
   /** Messages a request: sent as batches. */
   readonly batch?: number
+  /** Java's client only: asynchronous sends that it gathers into batches. */
+  readonly autoBatch?: boolean
   readonly oneway?: boolean
   /** Send to this queue; needs `queueId` too. */
   readonly brokerName?: string

@@ -14,6 +14,13 @@ pub type Attributes = BTreeMap<String, String>;
 
 /// The topic attribute that says which kind of messages it is for.
 pub const MESSAGE_TYPE: &str = "message.type";
+/// The topic attribute that says which kind of consume queues its files are.
+const QUEUE_TYPE: &str = "queue.type";
+/// The kind in which Apache's broker stores a batch as one record.
+const BATCH_QUEUES: &str = "BatchCQ";
+/// Stands for `queue.type=BatchCQ` on a topic that this broker has created, whose messages are ordinary records. With
+/// Apache's key, Apache's broker would not start on our directory, and as our slave it would deliver none of them.
+const REQUESTED_QUEUE_TYPE: &str = "queue.type.requested";
 /// The topic attribute with which the property `__STARTDELIVERTIME` delays a message.
 pub(crate) const START_DELIVER_TIME: &str = "start.deliver.time";
 /// The attribute of a retry topic that lists the groups whose POP retries it holds, separated by commas. Only the broker sets it.
@@ -79,10 +86,21 @@ pub(crate) fn limits_lite_group(attributes: &Attributes) -> bool {
     GroupLimits::of(attributes).is_some() && attributes.contains_key(lite::BIND_TOPIC)
 }
 
+/// Whether these are the attributes of a topic in which Apache's broker stores a batch as one record.
+#[inline]
+pub(crate) fn has_batch_queues(attributes: &Attributes) -> bool {
+    attributes.get(QUEUE_TYPE).is_some_and(|kind| kind == BATCH_QUEUES)
+}
+
+/// The key under which a requested attribute is kept.
+fn stored_key<'k>(key: &'k str, value: &str) -> &'k str {
+    if key == QUEUE_TYPE && value == BATCH_QUEUES { REQUESTED_QUEUE_TYPE } else { key }
+}
+
 /// Drops the changes that `current` has already, and that would be refused as a repetition.
 pub(crate) fn drop_those_in_effect(changes: &mut Attributes, current: &Attributes) {
     changes.retain(|signed_key, value| match signed_key.split_at_checked(1) {
-        Some(("+", key)) => current.get(key) != Some(value),
+        Some(("+", key)) => current.get(stored_key(key, value)) != Some(value),
         Some(("-", key)) => current.contains_key(key),
         _ => true,
     });
@@ -101,7 +119,7 @@ fn alter(
         let key = key.ok_or("kv string format wrong.")?;
         if signed_key.starts_with('+') {
             verify(key, Some(value), is_new)?;
-            attributes.insert(key.to_owned(), value.clone());
+            attributes.insert(stored_key(key, value).to_owned(), value.clone());
         } else if is_new {
             return Err(format!("only add attribute is supported while creating topic. key: {key}"));
         } else if signed_key.starts_with('-') {
@@ -122,13 +140,12 @@ pub(crate) fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: boo
         _ => Ok(()),
     };
     match key {
-        "queue.type" | "cleanup.policy" if !is_new => {
+        QUEUE_TYPE | REQUESTED_QUEUE_TYPE | "cleanup.policy" if !is_new => {
             Err(format!("attempt to update an unchangeable attribute. key: {key}"))
         }
-        "queue.type" if value == Some("BatchCQ") => {
-            Err("queue.type=BatchCQ is not supported by this broker".to_owned())
-        }
-        "queue.type" => one_of(&["SimpleCQ"]),
+        QUEUE_TYPE => one_of(&["SimpleCQ", BATCH_QUEUES]),
+        // A tool may copy the attributes of another topic.
+        REQUESTED_QUEUE_TYPE => one_of(&[BATCH_QUEUES]),
         "cleanup.policy" if value == Some("COMPACTION") => {
             Err("cleanup.policy=COMPACTION is not supported by this broker".to_owned())
         }
@@ -166,8 +183,17 @@ mod tests {
     }
 
     #[test]
+    fn a_topic_for_batches_gets_ordinary_queues_and_its_creation_can_be_repeated() {
+        let mut changes = parse("+queue.type=BatchCQ").unwrap();
+        let created = alter_topic_attributes(None, &changes).unwrap();
+        assert_eq!(created, attributes(&[("queue.type.requested", "BatchCQ")]));
+        drop_those_in_effect(&mut changes, &created);
+        assert!(changes.is_empty());
+    }
+
+    #[test]
     fn kinds_of_topics_that_are_not_there_are_refused() {
-        for change in ["+queue.type=BatchCQ", "+cleanup.policy=COMPACTION", "+colour=red"] {
+        for change in ["+queue.type=RocksDBCQ", "+cleanup.policy=COMPACTION", "+colour=red"] {
             assert!(alter_topic_attributes(None, &parse(change).unwrap()).is_err(), "{change}");
         }
         assert!(parse("message.type=FIFO").is_err(), "a change without its sign");

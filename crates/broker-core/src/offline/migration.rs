@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use super::differing_defaults::{Migrated, without_defaults};
 use crate::config::file::NO_EFFECT;
 use crate::config::{BrokerConfig, BrokerConfigFile, ConfigError};
-use crate::meta::attributes::verify_topic_attribute;
+use crate::meta::attributes::{has_batch_queues, verify_topic_attribute};
 use crate::meta::static_topics::{Mappings, unserved};
 use crate::meta::topic::{PRIORITY_TYPE, is_of_type};
 use crate::role::foreign;
@@ -202,13 +202,18 @@ impl Report {
     }
 
     fn topics(&mut self, config: &BrokerConfig, topics: &TopicConfigSerializeWrapper) {
+        const OTHER_QUEUES_REMEDY: &str = "its messages can be read; send new ones to another topic";
         let (mappings, mut working) = (topics.topic_queue_mapping_detail_map.as_ref(), 0);
         for (name, topic) in &topics.topic_config_table {
             let before = self.0.len();
+            if has_batch_queues(&topic.attributes) {
+                let what = format!("topic {name}: this broker cannot write Apache's queues of queue.type=BatchCQ");
+                self.add(Verdict::Refused, what, Some(OTHER_QUEUES_REMEDY));
+            }
             for (key, value) in &topic.attributes {
                 let Err(cause) = verify_topic_attribute(key, Some(value), true) else { continue };
                 let (verdict, remedy) = match key.as_str() {
-                    "queue.type" => (Verdict::Refused, "its messages can be read; send new ones to another topic"),
+                    "queue.type" => (Verdict::Refused, OTHER_QUEUES_REMEDY),
                     _ => (Verdict::Differs, "its messages expire by age; give it a retention that is long enough"),
                 };
                 self.add(verdict, format!("topic {name}: {cause}"), Some(remedy));

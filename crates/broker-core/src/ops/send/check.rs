@@ -11,6 +11,7 @@ use crate::context::Core;
 use crate::message::batch::remove_place;
 use crate::message::destination::set_destination;
 use crate::message::parsed_properties::ParsedProperties;
+use crate::meta::attributes::has_batch_queues;
 use crate::meta::topic::{Topic, topic_sys_flag};
 use crate::names;
 use crate::ops::quotas::creations::{Kind, creating};
@@ -51,8 +52,10 @@ pub(super) fn check_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<
     if topic.config().perm & perm::WRITE == 0 && core.meta.static_topics.mapping(name).is_some() {
         return Err(Refusal::new(response_code::NO_PERMISSION, format!("static topic {name} is read-only")));
     }
-    if topic.config().attributes.get("queue.type").is_some_and(|kind| kind == "BatchCQ") {
-        let remark = format!("topic {name} has queue.type=BatchCQ, which this broker cannot write");
+    if has_batch_queues(&topic.config().attributes) {
+        let remark = format!(
+            "topic {name} has queue.type=BatchCQ from Apache's broker, whose queues this broker cannot write; send to a new topic"
+        );
         return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
     }
     Ok(topic)
