@@ -91,7 +91,7 @@ export async function findMessagesByKey(
   return matching.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
 }
 
-/** Queries all brokers; fails only if all of them fail. */
+/** Queries all brokers. It fails if all of them fail, or if one cannot tell yet and the others have nothing. */
 async function queryBrokers(
   instance: ClientInstance,
   topic: string,
@@ -112,9 +112,17 @@ async function queryBrokers(
     })
   )
   const found = responses.flatMap(response => (response.status === 'fulfilled' ? [response.value] : []))
-  const failed = responses.find(response => response.status === 'rejected')
-  if (found.length === 0 && failed !== undefined) throw failed.reason
-  return found.flat()
+  const failures = responses.flatMap((response): unknown[] => (response.status === 'rejected' ? [response.reason] : []))
+  if (found.length === 0) throw failures[0]
+  const messages = found.flat()
+  const undecided = failures.find(cannotTellYet)
+  if (messages.length === 0 && undecided !== undefined) throw undecided
+  return messages
+}
+
+/** Whether a broker that runs has refused a lookup for now, as it does while its key index is behind. */
+function cannotTellYet(failure: unknown): failure is BrokerError {
+  return failure instanceof BrokerError && failure.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
 }
 
 /** The brokers of a topic, each with its master first. */
