@@ -109,6 +109,13 @@ impl Ledger {
         Ok(response)
     }
 
+    /// Reads again what its reader has passed.
+    pub(super) fn reread(&mut self, client: &mut Client) -> Attempt<Frame> {
+        let queue = random::index(self.cursors.len());
+        let offset = random::index(self.cursors[queue] as usize + 1);
+        self.read(client, queue, offset as i64, 0)
+    }
+
     fn read(&mut self, client: &mut Client, queue: usize, offset: i64, hold_ms: u64) -> Attempt<Frame> {
         let response = pull(client, &self.topic, (queue, self.is_lite), offset, hold_ms)?;
         let (records, next) = (response.records(), response.number("nextBeginOffset"));
