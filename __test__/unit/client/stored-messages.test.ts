@@ -6,21 +6,22 @@ import { ConnectionError } from '../../../ts/errors.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { type FakeAnswer, FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
+const QUERY = { key: 'k', maxNum: 32, beginTimestamp: 0, endTimestamp: 1 }
+
+/** Broker a has nothing, and broker b gives this response. */
+async function instanceWith(ofOther: FakeAnswer) {
+  const remoting = new FakeRemoting()
+  remoting.route({ T: { a: 1, b: 1 } })
+  const config = readPushConsumerOptions({ namesrvAddr: 'n:1', consumerGroup: 'cg' })
+  const instance = registryOf(remoting).getOrCreate(config, true)
+  await instance.updateTopicRoute('T')
+  remoting.answers.set(RequestCode.QUERY_MESSAGE, ({ address }) =>
+    address === instance.routes.masterAddress('a') ? { code: ResponseCode.QUERY_NOT_FOUND } : ofOther
+  )
+  return instance
+}
+
 describe('a lookup on two brokers, of which one has nothing', () => {
-  const QUERY = { key: 'k', maxNum: 32, beginTimestamp: 0, endTimestamp: 1 }
-
-  async function instanceWith(ofOther: FakeAnswer) {
-    const remoting = new FakeRemoting()
-    remoting.route({ T: { a: 1, b: 1 } })
-    const config = readPushConsumerOptions({ namesrvAddr: 'n:1', consumerGroup: 'cg' })
-    const instance = registryOf(remoting).getOrCreate(config, true)
-    await instance.updateTopicRoute('T')
-    remoting.answers.set(RequestCode.QUERY_MESSAGE, ({ address }) =>
-      address === instance.routes.masterAddress('a') ? { code: ResponseCode.QUERY_NOT_FOUND } : ofOther
-    )
-    return instance
-  }
-
   it('fails if the key index of the other is behind', async () => {
     const instance = await instanceWith({ code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: 'the key index is behind' })
     const refusal = { name: 'BrokerError', message: /the key index is behind/ }
