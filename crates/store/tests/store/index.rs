@@ -43,6 +43,7 @@ impl Fixture {
     /// How many messages a start on a copy of the disk finds without reading keys from the log.
     fn kept_by_start(&self, stop: impl FnOnce(&FaultFs)) -> usize {
         let fs = self.fs.fork();
+        fs.heal();
         stop(&fs);
         let config = StoreConfig { message_index_enable: false, ..large() };
         let store = open_with(config, &fs, &Arc::new(VirtualClock::new(START_MS))).unwrap();
@@ -303,10 +304,15 @@ fn items_that_were_written_and_not_synced_count_only_if_all_of_them_are_there() 
     fixture.fail(Operation::Sync, u64::MAX);
     until("the items are written", || {
         fixture.clock.advance(Duration::from_secs(61));
-        fixture.kept_by_start(|fs| (fs.heal(), fs.kill_process()).1) == 20
+        fixture.kept_by_start(FaultFs::kill_process) == 20
     });
-    let kept: Vec<_> = (0..40).map(|seed| fixture.kept_by_start(|fs| (fs.heal(), fs.power_cut(seed)).1)).collect();
-    assert!(kept.contains(&10) && kept.iter().all(|kept| [10, 20].contains(kept)), "{kept:?}");
+    for lost in [item_at(41), item_at(60) + 8, item_at(79)] {
+        let tear = |fs: &FaultFs| {
+            fs.kill_process();
+            fs.open(&fixture.last_file(), OpenMode::ReadWrite).unwrap().zero_range(lost, 20).unwrap();
+        };
+        assert_eq!(fixture.kept_by_start(tear), 10, "at byte {lost}");
+    }
     // The next start syncs them, although the system has taken them for clean since the failure.
     fixture.fs.kill_process();
     fixture.fs.heal();
