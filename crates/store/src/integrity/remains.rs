@@ -11,6 +11,8 @@ use super::Checker;
 use crate::checksum::Checksum;
 use crate::record::{BODY_CRC_AT, SYS_FLAG_AT, has_its_body};
 
+/// A record begins with its total length.
+const LENGTH_BYTES: usize = 4;
 /// Where the body begins if both hosts are IPv4, and what each IPv6 host adds.
 const BODY_AT: usize = 88;
 const IPV6_EXTRA_BYTES: usize = 12;
@@ -101,8 +103,17 @@ pub(super) fn flipped_record_len(bytes: &[u8], at: u64) -> Option<usize> {
             Some(index) => has_its_body(&record).then_some(index)?,
             None => flipped_in_body(&record)?,
         };
-        (bytes[flipped] != 0).then_some(reading.record.len())
+        let len = reading.record.len();
+        let is_length = flipped < LENGTH_BYTES || flipped >= record.body_offset + record.body.len();
+        let may_be_torn = bytes[flipped] == 0 || is_length && ends_in_hole(bytes, len);
+        (!may_be_torn).then_some(len)
     })
+}
+
+/// Whether zeros reach from the record of `len` bytes to where the length of the next would be. A hole that begins at
+/// the length of its properties shortens a record, and one bit of another length may make up for that.
+fn ends_in_hole(bytes: &[u8], len: usize) -> bool {
+    bytes[len - 1..].iter().take(1 + LENGTH_BYTES).all(|byte| *byte == 0)
 }
 
 /// The byte of a record, in its body or in the body's CRC, in which one flipped bit explains why the two disagree.

@@ -289,6 +289,25 @@ fn past_the_flushed_position_a_flipped_bit_is_damage_and_a_hole_is_the_end_of_th
 }
 
 #[test]
+fn a_hole_at_the_length_of_the_properties_is_not_taken_for_a_flip_in_another_length() {
+    const PROPERTIES: &str = "TAGS\u{1}tt\u{2}";
+    // In one of the two, the total length has the bit that the length of the properties has.
+    for body_bytes in [100, 100 + PROPERTIES.len()] {
+        let fs = FaultFs::new();
+        let store = open(&fs);
+        send(&store, 0);
+        store.flush().unwrap();
+        let (torn, ticket) = put_tagged(&store, "Torn", 0, &vec![b'b'; body_bytes], PROPERTIES).unwrap();
+        fs.kill_process();
+        drop(store);
+        let scene = Scene { fs, sent: Vec::new() };
+        scene.overwrite(ticket.end - PROPERTIES.len() as i64 - 2..ticket.end, 0);
+        let store = open(&scene.fs);
+        assert_eq!((store.max_physical_offset(), store.damage()), (torn.physical_offset, vec![]), "{body_bytes}");
+    }
+}
+
+#[test]
 fn a_truncation_is_not_misled_by_a_damaged_length() {
     let scene = Scene::stopped(Stop::Kill);
     let record = scene.sent[30].record.clone();

@@ -122,8 +122,7 @@ fn run(seed: u64) {
         if random.below(2) == 0 {
             store.close().unwrap();
             let report = verify(&config(), &fs.process(), |_, _| ()).unwrap();
-            let has_faults = report.faults.iter().any(|fault| fault.file.starts_with("/store/index"));
-            assert!(!has_faults && report.unindexed == 0, "{context}: {report:?}");
+            assert_eq!((report.fault_count, report.unindexed), (0, 0), "{context}: {report:?}");
         } else {
             fs.kill_process();
         }
