@@ -91,7 +91,7 @@ export async function findMessagesByKey(
   return matching.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
 }
 
-/** Queries all brokers. It fails if all of them fail, or if one cannot tell yet and the others have nothing. */
+/** Queries all brokers. It fails if all of them fail, or if one cannot tell yet and may have a message that is sought. */
 async function queryBrokers(
   instance: ClientInstance,
   topic: string,
@@ -116,7 +116,8 @@ async function queryBrokers(
   if (found.length === 0) throw failures[0]
   const messages = found.flat()
   const undecided = failures.find(cannotTellYet)
-  if (messages.length === 0 && undecided !== undefined) throw undecided
+  const isFound = unique && messages.some(message => message.msgId === query.key)
+  if (undecided !== undefined && !isFound) throw undecided
   return messages
 }
 

@@ -5,31 +5,39 @@ import { readPushConsumerOptions } from '../../../ts/consumer/config/options.js'
 import { ConnectionError } from '../../../ts/errors.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { type FakeAnswer, FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
+import { recordsAt } from '../../support/fakes/records.js'
 
 const QUERY = { key: 'k', maxNum: 32, beginTimestamp: 0, endTimestamp: 1 }
 
-/** Broker a has nothing, and broker b gives this response. */
-async function instanceWith(ofOther: FakeAnswer) {
+const BEHIND = { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: 'the key index is behind' }
+const REFUSAL = { name: 'BrokerError', message: /the key index is behind/ }
+
+/** By default, the first broker has nothing. */
+async function instanceWith(ofOther: FakeAnswer, ofFirst: FakeAnswer = { code: ResponseCode.QUERY_NOT_FOUND }) {
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 1, b: 1 } })
   const config = readPushConsumerOptions({ namesrvAddr: 'n:1', consumerGroup: 'cg' })
   const instance = registryOf(remoting).getOrCreate(config, true)
   await instance.updateTopicRoute('T')
   remoting.answers.set(RequestCode.QUERY_MESSAGE, ({ address }) =>
-    address === instance.routes.masterAddress('a') ? { code: ResponseCode.QUERY_NOT_FOUND } : ofOther
+    address === instance.routes.masterAddress('a') ? ofFirst : ofOther
   )
   return instance
 }
 
-describe('a lookup on two brokers, of which one has nothing', () => {
-  it('fails if the key index of the other is behind', async () => {
-    const instance = await instanceWith({ code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: 'the key index is behind' })
-    const refusal = { name: 'BrokerError', message: /the key index is behind/ }
-    await assert.rejects(findMessagesByKey(instance, 'T', QUERY, undefined), refusal)
-    await assert.rejects(findMessage(instance, 'T', 'id', undefined), refusal)
+describe('a lookup on two brokers', () => {
+  it('fails if one has nothing and the key index of the other is behind', async () => {
+    const instance = await instanceWith(BEHIND)
+    await assert.rejects(findMessagesByKey(instance, 'T', QUERY, undefined), REFUSAL)
+    await assert.rejects(findMessage(instance, 'T', 'id', undefined), REFUSAL)
   })
 
-  it('finds nothing if the other is down', async () => {
+  it("fails instead of returning a part of a key's messages", async () => {
+    const instance = await instanceWith(BEHIND, { code: ResponseCode.SUCCESS, body: recordsAt([0]) })
+    await assert.rejects(findMessagesByKey(instance, 'T', QUERY, undefined), REFUSAL)
+  })
+
+  it('finds nothing if one has nothing and the other is down', async () => {
     const instance = await instanceWith(new ConnectionError('b is down', 'b:10911'))
     assert.deepEqual(await findMessagesByKey(instance, 'T', QUERY, undefined), [])
   })
