@@ -4,12 +4,11 @@
 //! Event loops therefore share no lock of the pool with them: jobs and returned shares go through channels.
 
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use rocketmq_auth::{Holder, Party, Share, Shares};
 use rocketmq_env::panics::{FaultDomain, catch, contain};
 use tokio::sync::Notify;
@@ -37,8 +36,10 @@ pub(crate) enum Requester<'a> {
 pub(crate) struct Pool {
     rules: Rules,
     /// Only for those who submit.
-    intake: Mutex<Intake>,
-    /// Only for the pool's threads. The one that holds it waits for the next job.
+    intake: parking_lot::Mutex<Intake>,
+    /// Only for the pool's threads. The one that holds it waits for the next job, so the others nearly always wait for
+    /// it. With `parking_lot` they would first yield their core, and for that Linux puts them behind all other threads
+    /// when their next job wakes them.
     outlet: Mutex<Outlet>,
     /// Jobs that wait or run.
     unfinished: AtomicUsize,
@@ -65,7 +66,7 @@ impl Pool {
         let (give_back, returned) = mpsc::channel();
         Arc::new(Self {
             rules,
-            intake: Mutex::new(Intake { submit, shares: Shares::default(), returned }),
+            intake: parking_lot::Mutex::new(Intake { submit, shares: Shares::default(), returned }),
             outlet: Mutex::new(Outlet { submitted, give_back, schedule: Schedule::default() }),
             unfinished: AtomicUsize::new(0),
             threads: AtomicUsize::new(0),
@@ -164,7 +165,8 @@ impl Pool {
     /// `None` if the calling thread is to end.
     fn next(&self) -> Option<Work> {
         let mut idle_until = Instant::now() + IDLE;
-        let Outlet { submitted, give_back, schedule } = &mut *self.outlet.lock();
+        let Outlet { submitted, give_back, schedule } =
+            &mut *self.outlet.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             submitted.try_iter().for_each(|job| schedule.add(job));
             let now = Instant::now();
@@ -313,7 +315,7 @@ mod tests {
     fn a_job_is_submitted_while_a_thread_of_the_pool_is_stopped_with_its_lock() {
         let pool = Pool::new(Lane::Backlogs.rules());
         let (done, has_run) = mpsc::channel();
-        let stopped = pool.outlet.lock();
+        let stopped = pool.outlet.lock().unwrap();
         let work: Work = Box::new(move |_| done.send(()).unwrap());
         assert_eq!(pool.submit(Requester::Client(&channel("ann", 1)), || work), Ok(()));
         drop(stopped);
