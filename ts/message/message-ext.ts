@@ -30,6 +30,8 @@ export interface ReceivedFrom {
   readonly topic?: string | undefined
   /** Set for a transaction check, whose record is no longer flagged as a half message. */
   readonly transactionCheck?: boolean
+  /** The size of the response, if the message's buffer is only a part of it. */
+  readonly responseBytes?: number
 }
 
 const MAGIC_V2 = 0xdaa320ab | 0
@@ -53,6 +55,7 @@ export class MessageExt {
   /** The position of the i32 body length, computed once: it depends on the address families of the two hosts. */
   readonly #bodyLengthAt: number
   #topic: string | undefined
+  #tags: string | undefined
   #body: Buffer | undefined
   #properties: ReadonlyMap<string, string> | undefined
   #encodedProperties: string | undefined
@@ -190,7 +193,8 @@ export class MessageExt {
     if (this.#body !== undefined) return this.#body
     const view = this.bodyView
     // It is quicker to ask the buffer for its length than its memory.
-    return (this.#body = 2 * view.length <= this.#buffer.length ? copyOf(view) : withoutNeighbours(view))
+    const responseBytes = this.#from.responseBytes ?? this.#buffer.length
+    return (this.#body = 2 * view.length <= responseBytes ? copyOf(view) : withoutNeighbours(view))
   }
 
   /** @internal The body without a copy, for code that does not keep it. */
@@ -251,7 +255,8 @@ export class MessageExt {
 
   /** The tag, if it has one. */
   get tags(): string | undefined {
-    return this.#property(MessageConst.TAGS)
+    // A consumer needs it to find the schema, and again to find the handler.
+    return (this.#tags ??= this.#property(MessageConst.TAGS))
   }
 
   /** The keys, separated by spaces. */

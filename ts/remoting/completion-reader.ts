@@ -1,12 +1,18 @@
 import Long from 'long'
+import { viewOf } from '../message/message-ext.js'
+import type { Records } from '../message/message-list.js'
+import type { NativeChannels } from '../native.js'
 import { OffsetIdText } from './offset-id-text.js'
-import type { PulledBatch, RemotingCommand, Sent } from './types.js'
+import type { PulledBatch, PulledRecords, RemotingCommand, Sent } from './types.js'
 
 /** The sentinel for an absent length, index or count. */
 const NONE = 0xffffffff
 /** Kind, record bytes, token and entry. */
 const HEAD_BYTES = 16
 const EMPTY = Buffer.alloc(0)
+const CHUNK_ENTRY_BYTES = 12
+/** Where a stored record has its queue offset. */
+const QUEUE_OFFSET_AT = 20
 
 /** Why a request ended without a response; the values match `crates/node/src/completions.rs`. */
 export const enum FailureKind {
@@ -47,10 +53,88 @@ export interface CompletionSink {
   healthChanged(address: string, fault: string | undefined): void
 }
 
+/** Where the bodies of completions wait. */
+export type Bodies = Pick<NativeChannels, 'takeBody'>
+
+interface TakenChunk {
+  readonly buffer: Buffer
+  readonly view: DataView
+  /** Where its first records begin. */
+  readonly starts: number[]
+}
+
+const RELEASED: TakenChunk = { buffer: EMPTY, view: viewOf(EMPTY), starts: [0] }
+export const NO_RECORDS: PulledRecords = { chunks: [], bytes: 0, queueOffsets: [], last: EMPTY }
+
+/**
+ * Some records of a pull's response. They stay in the addon until one is read (`crates/node/src/chunks.rs`). The
+ * garbage collector cannot free them there, so each chunk has to be read, or else to get a call of {@link takeOut}.
+ */
+export class RecordChunk implements Records {
+  readonly count: number
+  readonly bytes: number
+  /** Set by whoever takes that duty over from the pull. */
+  isBooked = false
+  #records: TakenChunk | (() => Buffer)
+
+  /** @param take is called once */
+  constructor(count: number, bytes: number, take: () => Buffer) {
+    this.count = count
+    this.bytes = bytes
+    this.#records = take
+  }
+
+  get buffer(): Buffer {
+    return this.takeOut().buffer
+  }
+
+  get view(): DataView {
+    return this.takeOut().view
+  }
+
+  /** It reads no further than it must, because the records ahead are not in the CPU's cache yet. */
+  startOf(index: number): number {
+    const { view, starts } = this.takeOut()
+    for (let known = starts.length - 1; known < index; known++) {
+      starts.push(starts[known]! + view.getInt32(starts[known]!))
+    }
+    return starts[index]!
+  }
+
+  /** Moves the records into a buffer, unless that has been done. */
+  takeOut(): TakenChunk {
+    if (typeof this.#records !== 'function') return this.#records
+    const buffer = this.#records()
+    return (this.#records = { buffer, view: viewOf(buffer), starts: [0] })
+  }
+
+  /**
+   * Lets go of the buffer, after all messages are finished. This object may be in V8's old generation, from where it
+   * would keep the buffer alive even when it is garbage itself.
+   */
+  release(): void {
+    this.#records = RELEASED
+  }
+}
+
+/** Describes valid records that are in a buffer already. */
+export function recordsIn(buffer: Buffer): PulledRecords {
+  if (buffer.length === 0) return NO_RECORDS
+  const queueOffsets: number[] = []
+  let lastAt = 0
+  for (let at = 0; at < buffer.length; at += buffer.readInt32BE(at)) {
+    const offsetAt = at + QUEUE_OFFSET_AT
+    queueOffsets.push(buffer.readInt32BE(offsetAt) * 2 ** 32 + buffer.readUInt32BE(offsetAt + 4))
+    lastAt = at
+  }
+  const chunks = [new RecordChunk(queueOffsets.length, buffer.length, () => buffer)]
+  return { chunks, bytes: buffer.length, queueOffsets, last: lastAt === 0 ? buffer : buffer.subarray(lastAt) }
+}
+
 /** Reads packed completions. The layout, little endian, is documented in `crates/node/src/completions.rs`. */
 export class CompletionReader {
   readonly #sink: CompletionSink
-  readonly #takeBody: (index: number) => Buffer | null
+  readonly #bodies: () => Bodies
   readonly #offsetIds = new OffsetIdText()
   readonly #sent: Sent = {
     code: 0,
@@ -68,9 +152,10 @@ export class CompletionReader {
   #buffer: Buffer = EMPTY
   #view: DataView = new DataView(new ArrayBuffer(0))
 
-  constructor(sink: CompletionSink, takeBody: (index: number) => Buffer | null) {
+  /** @param bodies those of the channels that the completions are from */
+  constructor(sink: CompletionSink, bodies: () => Bodies) {
     this.#sink = sink
-    this.#takeBody = takeBody
+    this.#bodies = bodies
   }
 
   /** Uses `buffer` from now on; it must own its whole ArrayBuffer. */
@@ -201,6 +286,9 @@ export class CompletionReader {
     const inlineBytes = view.getUint32(at + 56, true)
     const remarkAt = at + 68 + inlineBytes
     const unreadableAt = remarkAt + (remarkBytes === NONE ? 0 : remarkBytes)
+    const chunksAt = unreadableAt + (unreadableBytes === NONE ? 0 : unreadableBytes)
+    const inline = inlineBytes === 0 ? EMPTY : this.#copy(at + 68, inlineBytes)
+    const chunkCount = view.getUint32(at + 44, true)
     return {
       code: view.getInt32(at, true),
       suggestWhichBrokerId: view.getInt32(at + 4, true),
@@ -209,11 +297,28 @@ export class CompletionReader {
       maxOffset: this.#long(at + 24),
       offsetDelta: this.#long(at + 32),
       generation: view.getUint32(at + 60, true) + view.getInt32(at + 64, true) * 2 ** 32,
-      messageCount: view.getUint32(at + 40, true),
-      messages: inlineBytes === 0 ? this.#body(view.getUint32(at + 44, true)) : this.#copy(at + 68, inlineBytes),
+      records: chunkCount === 0 ? recordsIn(inline) : this.#chunked(chunksAt, chunkCount, this.#u32(at + 40), inline),
       unreadable: unreadableBytes === NONE ? undefined : this.#text(unreadableAt, unreadableBytes),
       remark: remarkBytes === NONE ? undefined : this.#text(remarkAt, remarkBytes)
     }
+  }
+
+  #chunked(start: number, chunkCount: number, messageCount: number, last: Buffer): PulledRecords {
+    // The chunks outlive these channels if a panic replaces them.
+    const bodies = this.#bodies()
+    const chunks: RecordChunk[] = []
+    const queueOffsets: number[] = []
+    let bytes = 0
+    let at = start
+    for (; chunks.length < chunkCount; at += CHUNK_ENTRY_BYTES) {
+      const index = this.#u32(at)
+      chunks.push(new RecordChunk(this.#u32(at + 4), this.#u32(at + 8), () => bodies.takeBody(index)!))
+      bytes += this.#u32(at + 8)
+    }
+    for (; queueOffsets.length < messageCount; at += 8) {
+      queueOffsets.push(this.#u32(at) + this.#view.getInt32(at + 4, true) * 2 ** 32)
+    }
+    return { chunks, bytes, queueOffsets, last }
   }
 
   #copy(start: number, bytes: number): Buffer {
@@ -223,7 +328,7 @@ export class CompletionReader {
   }
 
   #body(index: number): Buffer {
-    return index === NONE ? EMPTY : (this.#takeBody(index) ?? EMPTY)
+    return index === NONE ? EMPTY : (this.#bodies().takeBody(index) ?? EMPTY)
   }
 
   #u32(at: number): number {

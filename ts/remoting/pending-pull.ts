@@ -1,6 +1,7 @@
 import Long from 'long'
 import { ProtocolError, toError } from '../errors.js'
 import { timers } from '../timers.js'
+import { NO_RECORDS } from './completion-reader.js'
 import { goneAwayTwice } from './go-away.js'
 import { RequestCode, ResponseCode } from './request-code.js'
 import type { PullListener, PullRequest, PulledBatch, RemotingCommand, RequestWaiter } from './types.js'
@@ -46,11 +47,11 @@ export class PendingPull implements RequestWaiter {
   }
 
   onPart(batch: PulledBatch): void {
-    void SOON.then(() => this.#listener.onPart?.(batch))
+    void SOON.then(() => this.#deliver('onPart', batch))
   }
 
   onPulled(batch: PulledBatch): void {
-    void SOON.then(() => this.#listener.onPulled(batch))
+    void SOON.then(() => this.#deliver('onPulled', batch))
   }
 
   /** A response without readable offsets. Guessing one would move the consumer (`PullMessageResponseHeader.java#decode`). */
@@ -69,6 +70,15 @@ export class PendingPull implements RequestWaiter {
 
   onFailed(_entry: number, failure: Error): void {
     this.#fail(failure)
+  }
+
+  /** Whatever the listener does with a response, no chunk stays in the addon without an owner. */
+  #deliver(method: 'onPart' | 'onPulled', batch: PulledBatch): void {
+    try {
+      this.#listener[method]?.(batch)
+    } finally {
+      for (const chunk of batch.records.chunks) if (!chunk.isBooked) chunk.takeOut()
+    }
   }
 
   #fail(failure: Error): void {
@@ -94,8 +104,7 @@ export function emptyBatch(code: number, remark: string | undefined): PulledBatc
     maxOffset: Long.ZERO,
     suggestWhichBrokerId: 0,
     offsetDelta: Long.ZERO,
-    messageCount: 0,
-    messages: Buffer.alloc(0),
+    records: NO_RECORDS,
     unreadable: undefined
   }
 }

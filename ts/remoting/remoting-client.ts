@@ -169,7 +169,7 @@ export class RemotingClient {
         () => this.#drain()
       )
     this.#native = this.#openNative()
-    this.#reader = new CompletionReader(this.#sink(), index => this.#native.takeBody(index))
+    this.#reader = new CompletionReader(this.#sink(), () => this.#native)
     this.#reader.use(this.#completions)
   }
 

@@ -1,4 +1,5 @@
 import { type RocketMQError, asRocketMQError, toError } from '../errors.js'
+import { SOON } from '../timers.js'
 import { RequestCode } from './request-code.js'
 import type { HookedRequest, RPCHook } from './rpc-hook.js'
 import type {
@@ -41,17 +42,24 @@ export class RPCHooks {
     pull: (seen: PullRequest, hooked: PullListener) => void
   ): void {
     const { address, extFields } = request
-    const hookedPull = async (): Promise<PulledBatch> => {
-      const seen = this.before(address, { code: RequestCode.PULL_MESSAGE, extFields })
-      const batch = await new Promise<PulledBatch>((onPulled, onFailed) =>
-        pull({ ...request, extFields: seen.extFields }, { onPart: part => listener.onPart?.(part), onPulled, onFailed })
-      )
-      this.after(address, seen, pullResponse(batch))
-      return batch
+    let seen: HookedRequest
+    try {
+      seen = this.before(address, { code: RequestCode.PULL_MESSAGE, extFields })
+    } catch (error) {
+      return void SOON.then(() => listener.onFailed(toError(error)))
     }
-    hookedPull().then(
-      batch => listener.onPulled(batch),
-      (error: unknown) => listener.onFailed(toError(error))
+    // Not a promise, because only a listener that is called at once can leave the records in the addon.
+    const onPulled = (batch: PulledBatch): void => {
+      try {
+        this.after(address, seen, pullResponse(batch))
+      } catch (error) {
+        return listener.onFailed(toError(error))
+      }
+      listener.onPulled(batch)
+    }
+    pull(
+      { ...request, extFields: seen.extFields },
+      { onPart: part => listener.onPart?.(part), onPulled, onFailed: error => listener.onFailed(error) }
     )
   }
 

@@ -1,4 +1,5 @@
 import type Long from 'long'
+import type { RecordChunk } from './completion-reader.js'
 import type { RocketMQError } from '../errors.js'
 import type { SentProperties } from '../message/sent-properties.js'
 import type { RPCHook } from './rpc-hook.js'
@@ -167,6 +168,17 @@ export interface Flushable {
   flush(): void
 }
 
+/** The records of a pull's response, in Apache's layout. Only the chunks have to be read for their messages. */
+export interface PulledRecords {
+  readonly chunks: readonly RecordChunk[]
+  /** Of all chunks. */
+  readonly bytes: number
+  /** One for each record, as it is stored. */
+  readonly queueOffsets: readonly number[]
+  /** The last record, maybe without its body. It is empty if there is none. */
+  readonly last: Buffer
+}
+
 /** The response to a pull, decoded off the main thread. */
 export interface PulledBatch {
   /** Response code: 0 found, 19 not found, 20 retry immediately, 21 offset moved; others are errors, see `remark`. */
@@ -180,14 +192,8 @@ export interface PulledBatch {
   readonly offsetDelta: Long
   /** With a reset from this package's broker: the generation that the queue is read under from now on; else 0. */
   readonly generation?: number
-  /** Messages in `messages`, after the tag filter. */
-  readonly messageCount: number
-  /**
-   * The concatenated stored records (Apache's layout; each begins with its own length as int32 BE). Bodies are
-   * decompressed, except `unreadable` ones, and messages excluded by the tags are omitted. Walk it with
-   * `start += buffer.readInt32BE(start)`.
-   */
-  readonly messages: Buffer
+  /** Bodies are decompressed, except `unreadable` ones, and messages excluded by the tags are omitted. */
+  readonly records: PulledRecords
   /**
    * The messages whose body could not be decompressed, and whose sysFlag still has COMPRESSED: `queueOffset: cause`,
    * separated by `; `. Undefined if there are none.

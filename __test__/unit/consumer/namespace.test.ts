@@ -9,6 +9,7 @@ import { ConfigError } from '../../../ts/errors.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import { decodeRecord, encodeRecord } from '../../../ts/message/record.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { recordsIn } from '../../../ts/remoting/completion-reader.js'
 import type { FakeAnswer } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../support/fakes/records.js'
@@ -49,7 +50,7 @@ async function consuming(t: TestContext, result: ListenerResult, sendBack: FakeA
   for (const pull of remoting.pulls.slice()) {
     const topic = String(pull.extFields['topic'])
     const messages = topic === 'NS%T' ? record(topic) : record(topic, 'NS%T')
-    pull.answer({ messages, messageCount: 1, nextBeginOffset: Long.ONE })
+    pull.answer({ records: recordsIn(messages), nextBeginOffset: Long.ONE })
   }
   await settle()
   return { remoting, consumer, seen }

@@ -13,6 +13,7 @@ import { ClientStateError, ConfigError, ConnectionError, RouteError } from '../.
 import { decodeProperties } from '../../../ts/message/properties.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { PulledBatch } from '../../../ts/remoting/types.js'
+import { recordsIn } from '../../../ts/remoting/completion-reader.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { range, recordsAt, retryAt } from '../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
@@ -68,7 +69,7 @@ async function pulling({ consumer, remoting }: Fixture, t: TestContext): Promise
 
 function found(offsets: number[]): Partial<PulledBatch> {
   const next = Long.fromNumber(offsets.at(-1)! + 1)
-  return { code: 0, messages: recordsAt(offsets), messageCount: offsets.length, nextBeginOffset: next, maxOffset: next }
+  return { code: 0, records: recordsIn(recordsAt(offsets)), nextBeginOffset: next, maxOffset: next }
 }
 
 describe('the life of a push consumer', () => {
@@ -621,7 +622,7 @@ describe('a message the listener fails at', () => {
     await pulling(fixture, t)
     remoting.pulls
       .find(({ extFields }) => extFields['topic'] === 'T')!
-      .answer({ ...found([100]), messages: retryAt(100) })
+      .answer({ ...found([100]), records: recordsIn(retryAt(100)) })
     await settle()
     assert.match(reports[0]!, /sending .* sent to the group as a new message instead: connection lost/)
     const sends = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2)
@@ -650,7 +651,7 @@ describe('a message the listener fails at', () => {
     await pulling(fixture, t)
     const messages = recordsAt([100])
     messages.writeInt32BE(0x201, 36)
-    remoting.pulls[0]!.answer({ ...found([100]), messages, unreadable: '100: malformed' })
+    remoting.pulls[0]!.answer({ ...found([100]), records: recordsIn(messages), unreadable: '100: malformed' })
     await settle()
     const { f: sysFlag, j: reconsumeTimes, l: limit } = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2)[0]!.extFields
     assert.equal(sysFlag, 0x201)

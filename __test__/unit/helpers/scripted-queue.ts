@@ -4,6 +4,7 @@ import type { MessageExt, PushConsumerOptions } from '../../../ts/index.js'
 import { PushConsumer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { PulledBatch } from '../../../ts/remoting/types.js'
+import { recordsIn } from '../../../ts/remoting/completion-reader.js'
 import type { FakeAnswer, FakePull } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../support/fakes/records.js'
@@ -96,7 +97,11 @@ export class ScriptedQueue {
   }
 
   deliver(offsets: number[], more: Partial<PulledBatch> = {}): Promise<void> {
-    return this.respond({ ...emptyPull(0, 'FOUND', offsets.at(-1)! + 1), messages: recordsAt(offsets), ...more })
+    return this.respond({
+      ...emptyPull(0, 'FOUND', offsets.at(-1)! + 1),
+      records: recordsIn(recordsAt(offsets)),
+      ...more
+    })
   }
 
   async pass(ms: number): Promise<void> {

@@ -8,8 +8,9 @@
 //!               flags: 1 traceOn, 2 region given, 4 handle given, bits 8-19 userWaitMs, bits 20-31 topicWaitMs
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
-//!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
-//!               i64 generation | inline body | remark | unreadable
+//!               u32 chunk count | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline len
+//!               i64 generation | inline | remark | unreadable | chunk* | if there are chunks: i64 queueOffset*
+//!               inline: all records if there are no chunks, and otherwise the last one without its body
 //! 4 FAILED      u32 failure kind | u32 ms waited | u32 address len | u32 message len | address | message
 //! 5 REQUESTED   i32 code | i32 version | u32 oneway | u32 channel | u32 remark len or NONE | u32 ext count | u32 body index or NONE
 //!               remark | ext*                                                                        token: opaque
@@ -19,15 +20,20 @@
 //! 9 COMPRESSED  u32 bytes of the batch's entries; the request continues
 //! 10 HEALTH     as CLOSED; the reason is empty if the server responds again
 //! ext           u32 key len | u32 value len | key | value
+//! chunk         u32 body index | u32 message count | u32 bytes
 //! ```
 //! Records are padded to a multiple of four bytes. Bodies are fetched one by one, by their index.
 
 use std::collections::HashMap;
+use std::mem;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use napi_derive::napi;
 use rocketmq_codec::header::PullMessageResponseHeader;
 use rocketmq_codec::{Command, Waits};
 use rocketmq_remoting::{Awaited, Failure, FailureKind};
 
+use crate::chunks::{Chunk, Chunks};
 use crate::submission::NONE;
 
 /// Pulled messages up to this size travel inside their record. Copying them into Node's buffer pool, which serves sizes below 4 KiB, costs
@@ -39,8 +45,34 @@ const INLINE_BODY_BYTES: usize = 4095;
 pub struct Completions {
     bytes: Vec<u8>,
     fetched: usize,
-    bodies: HashMap<u32, Vec<u8>>,
+    bodies: HashMap<u32, Body>,
     next_body: u32,
+}
+
+/// Bytes that wait until JavaScript takes them.
+#[derive(Debug)]
+struct Body(Vec<u8>);
+
+/// The number of bodies that wait in this process. V8 does not know of them, so only this count shows a leak.
+static WAITING_BODIES: AtomicUsize = AtomicUsize::new(0);
+
+impl Body {
+    fn new(bytes: Vec<u8>) -> Self {
+        WAITING_BODIES.fetch_add(1, Ordering::Relaxed);
+        Self(bytes)
+    }
+}
+
+impl Drop for Body {
+    fn drop(&mut self) {
+        WAITING_BODIES.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// For tests. `skip_typescript` keeps it out of `native.d.ts` and `native.js`.
+#[napi(catch_unwind, skip_typescript)]
+pub fn waiting_bodies() -> u32 {
+    length(WAITING_BODIES.load(Ordering::Relaxed))
 }
 
 /// What a completion is for.
@@ -77,10 +109,7 @@ pub struct Sent<'a> {
 /// The messages of a pull's answer.
 #[derive(Debug)]
 pub struct Pulled {
-    /// The records, one after the other.
-    pub messages: Vec<u8>,
-    /// How many they are.
-    pub count: usize,
+    pub messages: Chunks,
     /// Those that come as stored because their body does not inflate: `offset: cause`, several with `; ` between.
     pub unreadable: Option<String>,
     /// The pull continues.
@@ -186,16 +215,20 @@ impl Completions {
 
     /// Takes a body out.
     pub fn take_body(&mut self, index: u32) -> Option<Vec<u8>> {
-        self.bodies.remove(&index)
+        self.bodies.remove(&index).map(|mut body| mem::take(&mut body.0))
     }
 
     fn add_body(&mut self, body: Vec<u8>) -> u32 {
         if body.is_empty() {
             return NONE;
         }
+        // The chunks of a paused queue may wait until the numbers begin again.
+        while self.next_body == NONE || self.bodies.contains_key(&self.next_body) {
+            self.next_body = self.next_body.wrapping_add(1);
+        }
         let index = self.next_body;
-        self.next_body = if index + 1 == NONE { 0 } else { index + 1 };
-        self.bodies.insert(index, body);
+        self.next_body += 1;
+        self.bodies.insert(index, Body::new(body));
         index
     }
 
@@ -273,17 +306,30 @@ impl Completions {
         header: &PullMessageResponseHeader,
         pulled: Pulled,
     ) {
-        let Pulled { messages, count, unreadable, is_partial } = pulled;
-        let (body, inline) =
-            if messages.len() <= INLINE_BODY_BYTES { (NONE, messages) } else { (self.add_body(messages), Vec::new()) };
+        let Pulled { mut messages, unreadable, is_partial } = pulled;
+        let inline = if messages.bytes() <= INLINE_BODY_BYTES {
+            messages.chunks.pop().map(|only| only.records).unwrap_or_default()
+        } else {
+            messages.last_without_body()
+        };
+        let Chunks { chunks, queue_offsets } = messages;
+        let chunks = chunks.into_iter().map(|Chunk { records, count }| {
+            let bytes = length(records.len());
+            [self.add_body(records), length(count), bytes]
+        });
+        let chunks: Vec<_> = chunks.collect();
         let mut record = RecordWriter::begin(&mut self.bytes, if is_partial { 7 } else { 3 }, Target::all(token));
         let suggest = i32::try_from(header.suggest_which_broker_id).unwrap_or_default();
         record.i32(code).i32(suggest).i64(header.next_begin_offset).i64(header.min_offset).i64(header.max_offset);
-        record.i64(header.offset_delta.unwrap_or_default()).u32(length(count)).u32(body);
+        record.i64(header.offset_delta.unwrap_or_default()).u32(length(queue_offsets.len())).u32(length(chunks.len()));
         record.len(remark).len(unreadable.as_deref()).u32(length(inline.len()));
         record.i64(header.generation.unwrap_or_default());
         record.out.extend_from_slice(&inline);
         record.text(remark.unwrap_or_default()).text(unreadable.as_deref().unwrap_or_default());
+        if !chunks.is_empty() {
+            record.out.extend(chunks.iter().flatten().flat_map(|field| field.to_le_bytes()));
+            record.out.extend(queue_offsets.iter().flat_map(|offset| offset.to_le_bytes()));
+        }
         record.end();
     }
 

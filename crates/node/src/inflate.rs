@@ -47,6 +47,17 @@ impl Inflated<'_> {
 
 /// Appends the records of `stored` to `out`, without those whose tag is not in `tags`.
 pub fn inflate<'a>(stored: &'a [u8], tags: Option<&TagSet>, bounds: Bounds, out: &mut Vec<u8>) -> Inflated<'a> {
+    inflate_each(stored, tags, bounds, out, |_| {})
+}
+
+/// As [`inflate`], and calls `appended` with the queue offset of each message.
+pub fn inflate_each<'a>(
+    stored: &'a [u8],
+    tags: Option<&TagSet>,
+    bounds: Bounds,
+    out: &mut Vec<u8>,
+    mut appended: impl FnMut(i64),
+) -> Inflated<'a> {
     let limits = PullLimits { max_body_bytes: bounds.max_body_bytes, max_total_bytes: usize::MAX };
     let start = out.len();
     let mut table = Vec::new();
@@ -55,6 +66,7 @@ pub fn inflate<'a>(stored: &'a [u8], tags: Option<&TagSet>, bounds: Bounds, out:
         let (record, behind) = split_first(done.rest);
         table.clear();
         let Err(PulledError { source, .. }) = decode_pulled(record, tags, limits, out, &mut table) else {
+            table.iter().for_each(|message| appended(message.queue_offset));
             done.count += table.len();
             done.last_queue_offset = table.last().map(|last| last.queue_offset).or(done.last_queue_offset);
             done.rest = behind;
@@ -63,6 +75,7 @@ pub fn inflate<'a>(stored: &'a [u8], tags: Option<&TagSet>, bounds: Bounds, out:
         match (source, decode_record(record, false)) {
             (RecordError::Compression(cause), Ok((decoded, _))) => {
                 out.extend_from_slice(record);
+                appended(decoded.queue_offset);
                 done.count += 1;
                 done.last_queue_offset = Some(decoded.queue_offset);
                 done.unreadable.push((decoded.queue_offset, cause));
@@ -78,7 +91,7 @@ pub fn inflate<'a>(stored: &'a [u8], tags: Option<&TagSet>, bounds: Bounds, out:
 }
 
 /// Splits by the first record's length. If that is impossible, all bytes count as that record, and its decoder says why.
-fn split_first(records: &[u8]) -> (&[u8], &[u8]) {
+pub fn split_first(records: &[u8]) -> (&[u8], &[u8]) {
     const LENGTH_BYTES: usize = 4;
     let length = records.first_chunk().map_or(0, |field| u32::from_be_bytes(*field) as usize);
     if length <= LENGTH_BYTES {

@@ -5,6 +5,7 @@ mod backup;
 mod backup_topic;
 mod callback;
 mod channels;
+mod chunks;
 mod clock;
 mod codec;
 mod completions;

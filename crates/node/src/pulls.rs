@@ -7,8 +7,9 @@ use rocketmq_codec::header::PullMessageResponseHeader;
 use rocketmq_codec::message::TagSet;
 use rocketmq_codec::{Command, response_code};
 
+use crate::chunks::Chunks;
 use crate::completions::{Completions, Pulled, Target};
-use crate::inflate::{Bounds, Inflated, MAX_BODY_BYTES, inflate};
+use crate::inflate::{Bounds, Inflated, MAX_BODY_BYTES};
 
 /// A pull that waits for its responses.
 pub struct PendingPull {
@@ -38,8 +39,8 @@ impl PendingPull {
         if !inflated.rest.is_empty() || !inflated.unreadable.is_empty() {
             return false;
         }
-        self.room_bytes.store(room_bytes.saturating_sub(messages.len()), Ordering::Relaxed);
-        let pulled = Pulled { messages, count: inflated.count, unreadable: None, is_partial: true };
+        self.room_bytes.store(room_bytes.saturating_sub(messages.bytes()), Ordering::Relaxed);
+        let pulled = Pulled { messages, unreadable: None, is_partial: true };
         completions.lock().pulled(self.token, response.code, None, &header, pulled);
         true
     }
@@ -65,17 +66,13 @@ impl PendingPull {
         let causes =
             inflated.unreadable.iter().map(|(offset, cause)| format!("{}: {cause}", offset.wrapping_add(offset_delta)));
         let unreadable = (!inflated.unreadable.is_empty()).then(|| causes.collect::<Vec<_>>().join("; "));
-        let pulled = Pulled { messages, count: inflated.count, unreadable, is_partial: false };
+        let pulled = Pulled { messages, unreadable, is_partial: false };
         completions.lock().pulled(self.token, response.code, response.remark.as_deref(), &header, pulled);
     }
 
-    fn decode<'a>(&self, stored: &'a [u8]) -> (Vec<u8>, Inflated<'a>) {
+    fn decode<'a>(&self, stored: &'a [u8]) -> (Chunks, Inflated<'a>) {
         let enough_bytes = self.room_bytes.load(Ordering::Relaxed);
-        let mut messages = Vec::with_capacity(if self.tags.is_none() { stored.len() } else { 0 });
         let bounds = Bounds { max_body_bytes: self.max_body_bytes, enough_bytes };
-        let inflated = inflate(stored, self.tags.as_ref(), bounds, &mut messages);
-        // JavaScript keeps this allocation, and counts only its length.
-        messages.shrink_to_fit();
-        (messages, inflated)
+        Chunks::inflate(stored, self.tags.as_ref(), bounds)
     }
 }

@@ -453,6 +453,7 @@ export class GroupMember {
       memoryLimit: rebalance.memoryLimit,
       isRunning: () => this.#running,
       isSuspended: () => this.suspended,
+      hasFilterHooks: () => this.#hooks?.anyFilter === true,
       pick: (messages, mq) => this.pick(messages, mq),
       subscription: topic => subscriptions.announced(topic),
       stats: topic => this.stats(topic),
@@ -468,9 +469,9 @@ export class GroupMember {
     }
   }
 
-  /** The messages that pass the filter hooks; undefined if there are no such hooks. */
-  pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined {
-    if (this.#hooks?.anyFilter !== true) return undefined
+  /** The messages that pass the filter hooks. */
+  pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] {
+    if (this.#hooks?.anyFilter !== true) return messages
     const { consumerGroup: group, namespace, unitMode } = this.config
     const consumerGroup = withoutNamespace(namespace, group)
     const left = new Set(this.#hooks.filter({ consumerGroup, msgList: [...messages], mq, unitMode }))

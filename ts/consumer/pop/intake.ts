@@ -37,7 +37,7 @@ export class Intake {
   ): Promise<MessageExt[]> {
     // Brokers compare only the hashes of tags.
     const matching = tagsSet.length === 0 ? messages : messages.filter(({ tags }) => tagsSet.includes(tags ?? ''))
-    const picked = this.#member.pick(matching, queue.userQueue) ?? matching
+    const picked = this.#member.pick(matching, queue.userQueue)
     if (picked.length < messages.length) this.#leases.finish(messages.filter(message => !picked.includes(message)))
     const faults = await faultsOf(picked, retryLimit, this.#options, this.#member.report)
     for (const [message, fault] of faults) {

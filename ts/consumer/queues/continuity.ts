@@ -93,10 +93,10 @@ export class Continuity {
   }
 
   /** Whether the master's response to a probe fits what was read. */
-  check(nextOffset: number, { remark, messages }: PulledBatch, found: MessageExt | undefined): boolean {
+  check(nextOffset: number, { remark, records }: PulledBatch, found: MessageExt | undefined): boolean {
     if (!this.#fits(nextOffset, remark, found)) return false
     this.wasDisconnected = false
-    this.#intervalMs = Math.min(PROBE_MS + messages.length / PROBE_BYTES_PER_MS, LONGEST_PROBE_MS)
+    this.#intervalMs = Math.min(PROBE_MS + records.bytes / PROBE_BYTES_PER_MS, LONGEST_PROBE_MS)
     return true
   }
 

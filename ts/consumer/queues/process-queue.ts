@@ -1,5 +1,7 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import type { RecordChunk } from '../../remoting/completion-reader.js'
+import type { PulledRecords } from '../../remoting/types.js'
 import type { ConsumeStats } from './consume-stats.js'
 import { MemoryLimit } from './memory-limit.js'
 import type { QueueLock } from './queue-locks.js'
@@ -9,9 +11,10 @@ const INITIAL_SLOTS = 64
 /** A queue that was not pulled for this long has lost its pull loop (`impl/consumer/ProcessQueue.java#PULL_MAX_IDLE_TIME`). */
 const PULL_MAX_IDLE_MS = 120_000
 
-/** The memory of a response, which stays until all its messages are finished. */
-interface HeldResponse {
+/** The memory of a response or of one of its chunks, which stays until all its messages are finished. */
+interface HeldMemory {
   readonly bytes: number
+  readonly chunk: RecordChunk | undefined
   unfinished: number
 }
 
@@ -42,7 +45,7 @@ export class ProcessQueue {
   /** Since when it has had unfinished messages, in epoch milliseconds; meaningless while it has none. */
   heldSinceMs = 0
   #offsets = new Float64Array(INITIAL_SLOTS)
-  #responses: HeldResponse[] = []
+  #memory: HeldMemory[] = []
   #done = new Uint8Array(INITIAL_SLOTS)
   /** The sequence number of the first slot in use; its index is this modulo the capacity. */
   #head = 0
@@ -78,7 +81,7 @@ export class ProcessQueue {
     return this.#messageCount
   }
 
-  /** The bytes of the responses that they are part of; 0 once the queue is dropped. */
+  /** The bytes of the responses or chunks that they are part of; 0 once the queue is dropped. */
   get heldBytes(): number {
     return this.#heldBytes
   }
@@ -139,32 +142,39 @@ export class ProcessQueue {
    * @returns how many were added, possibly 0; always a suffix of `messages`
    */
   put(messages: readonly MessageExt[], bytes = 0): number {
-    const response = { bytes, unfinished: 0 }
-    if (this.#messageCount === 0) this.heldSinceMs = timers.now()
-    if (this.#finishedAhead.length > 0) this.#forgetPassed()
-    for (const message of messages) {
-      const offset = message.queueOffsetNumber
-      if (offset <= this.#lastOffset) continue
-      if (this.#tail - this.#head === this.#offsets.length) this.#makeRoom()
-      const slot = this.#tail & (this.#offsets.length - 1)
-      this.#offsets[slot] = offset
-      this.#responses[slot] = response
-      this.#done[slot] = 0
-      this.#tail++
-      this.#lastOffset = offset
-      this.#messageCount++
-      response.unfinished++
+    const memory = { bytes, chunk: undefined, unfinished: 0 }
+    this.#beforeAdding()
+    for (const { queueOffsetNumber: offset } of messages) if (offset > this.#lastOffset) this.#add(offset, memory)
+    if (memory.unfinished > 0 && !this.dropped) this.#hold(bytes)
+    return memory.unfinished
+  }
+
+  /**
+   * Adds all messages of a response without reading their records, and takes charge of its chunks.
+   *
+   * @returns false, having added nothing, if the queue is dropped or some messages may have to be left out
+   */
+  book({ chunks, bytes, queueOffsets }: PulledRecords, offsetDelta: number): boolean {
+    if (this.dropped || this.#inherited !== undefined) return false
+    if (!ascendsFrom(this.#lastOffset - offsetDelta, queueOffsets)) return false
+    this.#beforeAdding()
+    let index = 0
+    for (const chunk of chunks) {
+      const memory = { bytes: chunk.bytes, chunk, unfinished: 0 }
+      while (memory.unfinished < chunk.count) this.#add(queueOffsets[index++]! + offsetDelta, memory)
+      chunk.isBooked = true
     }
-    if (response.unfinished > 0 && !this.dropped) {
-      this.#heldBytes += bytes
-      this.#limit.add(this.messageQueue.topic, bytes)
-    }
-    return response.unfinished
+    this.#hold(bytes)
+    return true
   }
 
   /** Stops pulls and deliveries. Messages that wait are discarded, so their memory is free. */
   drop(): void {
     this.dropped = true
+    // The garbage collector frees them from here on, so it does no harm if a list of them is still read.
+    for (let index = this.#head; index < this.#tail; index++) {
+      this.#memory[index & (this.#offsets.length - 1)]!.chunk?.takeOut()
+    }
     this.#release(this.#heldBytes)
   }
 
@@ -185,8 +195,10 @@ export class ProcessQueue {
       if (this.#done[slot] === 1) continue
       this.#done[slot] = 1
       this.#messageCount--
-      const response = this.#responses[slot]!
-      if (--response.unfinished === 0) freedBytes += response.bytes
+      const memory = this.#memory[slot]!
+      if (--memory.unfinished > 0) continue
+      freedBytes += memory.bytes
+      memory.chunk?.release()
     }
     const mask = this.#offsets.length - 1
     while (this.#head < this.#tail && this.#done[this.#head & mask] === 1) this.#head++
@@ -252,6 +264,23 @@ export class ProcessQueue {
     })
   }
 
+  #beforeAdding(): void {
+    if (this.#messageCount === 0) this.heldSinceMs = timers.now()
+    if (this.#finishedAhead.length > 0) this.#forgetPassed()
+  }
+
+  #add(offset: number, memory: HeldMemory): void {
+    if (this.#tail - this.#head === this.#offsets.length) this.#makeRoom()
+    const slot = this.#tail & (this.#offsets.length - 1)
+    this.#offsets[slot] = offset
+    this.#memory[slot] = memory
+    this.#done[slot] = 0
+    this.#tail++
+    this.#lastOffset = offset
+    this.#messageCount++
+    memory.unfinished++
+  }
+
   #callHalved(): void {
     const { callback } = this.#halved!
     this.#halved = undefined
@@ -263,6 +292,11 @@ export class ProcessQueue {
     // While one call hangs, the list only grows.
     if (this.#finishedAhead[0]! < oldestOffset)
       this.#finishedAhead = this.#finishedAhead.filter(at => at > oldestOffset)
+  }
+
+  #hold(bytes: number): void {
+    this.#heldBytes += bytes
+    this.#limit.add(this.messageQueue.topic, bytes)
   }
 
   #release(bytes: number): void {
@@ -295,7 +329,7 @@ export class ProcessQueue {
   #makeRoom(): void {
     const capacity = this.#offsets.length * (this.#messageCount * 2 > this.#offsets.length ? 2 : 1)
     const offsets = new Float64Array(capacity)
-    const responses: HeldResponse[] = []
+    const memory: HeldMemory[] = []
     let to = 0
     for (let index = this.#head; index < this.#tail; index++) {
       const from = index & (this.#offsets.length - 1)
@@ -304,12 +338,17 @@ export class ProcessQueue {
         continue
       }
       offsets[to] = this.#offsets[from]!
-      responses[to++] = this.#responses[from]!
+      memory[to++] = this.#memory[from]!
     }
     this.#offsets = offsets
-    this.#responses = responses
+    this.#memory = memory
     this.#done = new Uint8Array(capacity)
     this.#head = 0
     this.#tail = to
   }
+}
+
+/** Whether each offset is above the one before it, and the first is above `previous`. */
+function ascendsFrom(previous: number, offsets: readonly number[]): boolean {
+  return offsets.every((offset, index) => offset > (index === 0 ? previous : offsets[index - 1]!))
 }

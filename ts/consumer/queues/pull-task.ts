@@ -5,11 +5,13 @@ import { queueWithoutNamespace, withoutNamespace } from '../../client/namespace.
 import { pullOnce } from '../../client/pull-once.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, ProtocolError, StoreError, toError } from '../../errors.js'
-import type { MessageExt } from '../../message/message-ext.js'
+import type { ReceivedFrom } from '../../message/message-ext.js'
+import { MessageExt } from '../../message/message-ext.js'
 import type { MessageList } from '../../message/message-list.js'
 import { RecordList } from '../../message/message-list.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { inflateRecords } from '../../message/view-record.js'
+import { recordsIn } from '../../remoting/completion-reader.js'
 import { PULL_RESULTS } from '../../remoting/pending-pull.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
@@ -38,6 +40,8 @@ const FLOW_CONTROL_MS = 50
 const SUSPENDED_MS = 200
 /** The delay after a flow control response from the broker. */
 const BROKER_FLOW_CONTROL_MS = 20
+/** Apache's light queues have the records of other topics (`MixAll.java#isLmq`). */
+const LIGHT_QUEUE_PREFIX = '%LMQ%'
 
 /** What the pull loops of a consumer share. */
 export interface PullContext {
@@ -52,8 +56,9 @@ export interface PullContext {
   isRunning(): boolean
   /** Whether pulling is suspended. */
   isSuspended(): boolean
-  /** The messages that pass the filter hooks; undefined if there are no such hooks. */
-  pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined
+  hasFilterHooks(): boolean
+  /** The messages that pass the filter hooks. */
+  pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[]
   /** Where messages go. */
   readonly arrivals: Arrivals
   readonly take: Arrivals['take']
@@ -227,11 +232,12 @@ export class PullTask implements QueueReader {
       {
         onPart: batch => void (this.#isCurrent(round) && this.#streamed(batch)),
         onPulled: batch => {
-          if (measuresLink) this.#fetchLimit.record(batch.messageCount, batch.messages.length, timers.now() - sentMs)
+          const { queueOffsets, bytes } = batch.records
+          if (measuresLink) this.#fetchLimit.record(queueOffsets.length, bytes, timers.now() - sentMs)
           // Apache's broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
           const isFollowed = this.#context.followBroker(mq, generation, batch)
           if (this.#isCurrent(round) && isFollowed) this.read()
-          else if (this.#isCurrent(round) && needsAdmission && batch.messageCount > 0) this.#admit(batch, slave)
+          else if (this.#isCurrent(round) && needsAdmission && hasMessages(batch)) this.#admit(batch, slave)
           else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
           // Only now does the queue count the response itself.
           endReservation?.()
@@ -248,10 +254,10 @@ export class PullTask implements QueueReader {
   #admit(batch: PulledBatch, slave: boolean): void {
     if (!this.#isBlocked()) {
       if (batch.unreadable === undefined) return this.#responded(batch, slave, false)
-      const messages = inflateRecords(batch.messages)
+      const records = recordsIn(inflateRecords(batch.records.chunks[0]!.buffer))
       // Only a pull with room says why a body cannot be inflated.
-      if (messages.length !== batch.messages.length) {
-        return this.#responded({ ...batch, messages, unreadable: undefined }, slave, false)
+      if (records.bytes !== batch.records.bytes) {
+        return this.#responded({ ...batch, records, unreadable: undefined }, slave, false)
       }
     }
     this.error = undefined
@@ -362,7 +368,7 @@ export class PullTask implements QueueReader {
       )
     // Nobody removes a broadcaster's offset with its topic, so it needs the identity of some message, even if its filter wants none.
     const lacksIdentity = this.#context.config.messageModel === 'BROADCASTING' && this.continuity.last === undefined
-    if (lacksIdentity && batch.messageCount === 0 && next > this.#nextOffset) this.continuity.requireCheck()
+    if (lacksIdentity && !hasMessages(batch) && next > this.#nextOffset) this.continuity.requireCheck()
     this.#isNewGroup = false
     this.#brokerId = batch.suggestWhichBrokerId
     this.#nextOffset = next
@@ -417,25 +423,36 @@ export class PullTask implements QueueReader {
 
   /** Puts the wanted messages of a response into the process queue, and returns them. */
   #accept(batch: PulledBatch): MessageList {
-    const records = this.#view(batch)
-    const pulled = records.slice()
-    if (pulled.length > 0) {
-      this.continuity.record(pulled.at(-1)!)
-      this.#messageBytes = Math.ceil(batch.messages.length / pulled.length)
-    }
-    const unfinished = this.processQueue.withoutInherited(pulled)
-    const messages = this.#context.pick(unfinished, this.processQueue.userQueue) ?? unfinished
+    const { records } = batch
     const { stats, lastPullTimestamp } = this.processQueue
+    const from = this.#originOf(batch)
+    if (hasMessages(batch)) {
+      const last = new MessageExt(records.last, 0, from)
+      this.continuity.record(last)
+      this.#messageBytes = Math.ceil(records.bytes / records.queueOffsets.length)
+      if (isTopicOfAll(this.#mq.topic, last)) from.topic = this.#mq.topic
+    }
     stats.pulls++
     stats.pullMs += timers.now() - lastPullTimestamp
-    stats.pulledMessages += messages.length
+    const all = this.#view(batch, from)
+    const wantsAll = batch.unreadable === undefined && !this.#context.hasFilterHooks()
+    if (!wantsAll || !this.processQueue.book(records, from.offsetDelta)) return this.#acceptSome(batch, all.slice())
+    stats.pulledMessages += all.length
+    this.#skipIfIdle()
+    return all
+  }
+
+  /** Looks at each message of a response. Their objects then wait for the delivery, because a hook may have seen them. */
+  #acceptSome(batch: PulledBatch, pulled: readonly MessageExt[]): readonly MessageExt[] {
+    const messages = this.#context.pick(this.processQueue.withoutInherited(pulled), this.processQueue.userQueue)
+    this.processQueue.stats.pulledMessages += messages.length
     if (batch.unreadable !== undefined) {
       const error = new ProtocolError(
         `${this.#mq.toString()} has messages whose bodies cannot be decompressed; no listener gets them (queue offset: cause): ${batch.unreadable}`
       )
       this.#context.report(error, 'pulling')
     }
-    const taken = this.processQueue.put(messages, batch.messages.length)
+    const taken = this.processQueue.put(messages, batch.records.bytes)
     if (taken < messages.length) {
       const error = new ProtocolError(
         `${this.#mq.toString()} returned ${messages.length - taken} messages from before the requested offset`
@@ -443,24 +460,26 @@ export class PullTask implements QueueReader {
       this.#context.report(error, 'pulling')
     }
     this.#skipIfIdle()
-    const added = taken === messages.length ? messages : messages.slice(messages.length - taken)
-    const wanted = this.#context.withoutCompressed(added, this.processQueue)
-    // Unless a hook has seen the objects or some were left out, only the records have to wait.
-    return wanted === pulled ? records : wanted
+    return this.#context.withoutCompressed(messages.slice(messages.length - taken), this.processQueue)
   }
 
-  #view(batch: PulledBatch): RecordList {
-    const { namespace } = this.#context.config
-    const from = {
+  #originOf(batch: PulledBatch): ReceivedFrom & { topic: string | undefined } {
+    return {
       brokerName: this.#mq.brokerName,
       queueId: this.#mq.queueId,
       offsetDelta: toNumber(batch.offsetDelta),
       minOffset: batch.minOffset,
       maxOffset: batch.maxOffset,
-      retryTopic: this.#context.retryTopic
+      retryTopic: this.#context.retryTopic,
+      topic: undefined,
+      responseBytes: batch.records.bytes
     }
-    if (namespace === undefined) return new RecordList(batch.messages, from)
-    return new RecordList(batch.messages, from, message => messageWithoutNamespace(message, namespace))
+  }
+
+  #view(batch: PulledBatch, from: ReceivedFrom = this.#originOf(batch)): RecordList {
+    const { namespace } = this.#context.config
+    if (namespace === undefined) return new RecordList(batch.records.chunks, from)
+    return new RecordList(batch.records.chunks, from, message => messageWithoutNamespace(message, namespace))
   }
 
   #failed(error: Error): void {
@@ -486,6 +505,15 @@ export class PullTask implements QueueReader {
 /** `impl/consumer/DefaultMQPushConsumerImpl.java#resetRetryAndNamespace` */
 export function messageWithoutNamespace(message: MessageExt, namespace: string | undefined): MessageExt {
   return message.withTopic(withoutNamespace(namespace, message.topic))
+}
+
+function hasMessages({ records }: PulledBatch): boolean {
+  return records.chunks.length > 0
+}
+
+/** Whether all records of a response have the topic of their queue, so that it need not be read from each. */
+function isTopicOfAll(topic: string, last: MessageExt): boolean {
+  return last.storedTopic === topic && !topic.startsWith(LIGHT_QUEUE_PREFIX)
 }
 
 function isSubscriptionRefusal(error: Error | undefined): boolean {

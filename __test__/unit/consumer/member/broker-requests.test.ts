@@ -12,6 +12,7 @@ import { decodeRecord, encodeRecord } from '../../../../ts/message/record.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import type { RemotingResponse } from '../../../../ts/remoting/types.js'
 import { encodeQueueTable } from '../../../../ts/route/queue-table.js'
+import { recordsIn } from '../../../../ts/remoting/completion-reader.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -69,7 +70,7 @@ describe('a consumer that is asked by a broker', () => {
       const working = new Promise<ListenerResult>(resolve => (finish = () => resolve(outcome)))
       const { remoting, consumer, ask } = await running(t, () => working)
       const [first] = remoting.pulls
-      first!.answer({ code: 0, messages: recordsAt([100]), messageCount: 1, nextBeginOffset: Long.fromNumber(101) })
+      first!.answer({ code: 0, records: recordsIn(recordsAt([100])), nextBeginOffset: Long.fromNumber(101) })
       await settle()
       const pulls = remoting.pulls.length
       const queue = new MessageQueue('T', 'a', Number(first!.extFields['queueId']))
@@ -135,7 +136,7 @@ describe('a consumer that is asked by a broker', () => {
   it('tells the offsets of a topic', async t => {
     const { remoting, consumer, ask } = await running(t)
     const [pull] = remoting.pulls
-    pull!.answer({ code: 0, messages: recordsAt([100]), messageCount: 1, nextBeginOffset: Long.fromNumber(101) })
+    pull!.answer({ code: 0, records: recordsIn(recordsAt([100])), nextBeginOffset: Long.fromNumber(101) })
     await settle()
     const answer = await ask(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, { topic: 'T', group: 'cg' })
     const [first, second] = [0, 1].map(queueId => new MessageQueue('T', 'a', queueId))

@@ -4,6 +4,7 @@ import Long from 'long'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../../ts/errors.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { recordsIn } from '../../../../ts/remoting/completion-reader.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -72,7 +73,7 @@ describe('the health of a consumer', () => {
     // Nothing was there for a minute, which is nobody's fault.
     await pass(60_000)
     const next = Long.fromNumber(101)
-    remoting.pulls.at(-1)!.answer({ code: 0, messages: recordsAt([100]), messageCount: 1, nextBeginOffset: next })
+    remoting.pulls.at(-1)!.answer({ code: 0, records: recordsIn(recordsAt([100])), nextBeginOffset: next })
     await settle()
     const [early] = (await consumer.health()).queues
     await pass(10_000)

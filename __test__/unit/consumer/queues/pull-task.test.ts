@@ -3,6 +3,7 @@ import { describe, it } from 'node:test'
 import Long from 'long'
 import { ConnectionError, MessagesExpiredError } from '../../../../ts/index.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { recordsIn } from '../../../../ts/remoting/completion-reader.js'
 import { range, recordsAt } from '../../../support/fakes/records.js'
 import { withEndlessSlices } from '../../helpers/mock-timers.js'
 import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
@@ -37,7 +38,7 @@ describe('a slave that lags behind', () => {
   })
 })
 
-const part = (offset: number) => ({ ...emptyPull(0, 'FOUND', offset + 1), messages: recordsAt([offset]) })
+const part = (offset: number) => ({ ...emptyPull(0, 'FOUND', offset + 1), records: recordsIn(recordsAt([offset])) })
 
 describe('a pull that streams', () => {
   it('delivers its parts without further requests, and the next pull continues behind them', async t => {
@@ -114,7 +115,7 @@ describe('a response that takes eight seconds', () => {
       for (const offset of range(10, 4)) await queue.deliver([offset], { maxOffset: Long.fromNumber(10_000) })
       await queue.deliver([14], { maxOffset: Long.fromNumber(maxOffset) })
       await queue.pass(8_000)
-      await queue.deliver(range(15, 512), { messageCount: 512, maxOffset: Long.fromNumber(10_000) })
+      await queue.deliver(range(15, 512), { maxOffset: Long.fromNumber(10_000) })
       assert.equal(Number(queue.lastPull.extFields['maxMsgNums']) < 512, isLimited)
     })
   }

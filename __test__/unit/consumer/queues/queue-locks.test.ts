@@ -6,6 +6,7 @@ import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../../ts/errors.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { pause } from '../../../../ts/timers.js'
+import { recordsIn } from '../../../../ts/remoting/completion-reader.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -66,7 +67,7 @@ class Fixture {
   async answerPull(offsets: number[]): Promise<void> {
     const next = Long.fromNumber(offsets.at(-1)! + 1)
     const { pulls } = this.remoting
-    pulls.at(-1)!.answer({ messages: recordsAt(offsets), messageCount: offsets.length, nextBeginOffset: next })
+    pulls.at(-1)!.answer({ records: recordsIn(recordsAt(offsets)), nextBeginOffset: next })
     await settle()
   }
 }

@@ -3,15 +3,20 @@ import { it } from 'node:test'
 import { WaitingMessages } from '../../../../ts/consumer/queues/waiting-messages.js'
 import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { RecordList } from '../../../../ts/message/message-list.js'
+import { recordsIn } from '../../../../ts/remoting/completion-reader.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 
 const FROM = { brokerName: 'a', offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
-const listOf = (...offsets: number[]) => new RecordList(recordsAt(offsets), FROM)
+const listOf = (...offsets: number[]) => new RecordList(recordsIn(recordsAt(offsets)).chunks, FROM)
 const offsetsOf = (messages: MessageExt[]) => messages.map(message => message.queueOffsetNumber)
 
 it('makes a message when it is first looked at, and only once', () => {
   const made: number[] = []
-  const list = new RecordList(recordsAt([1, 2, 3, 4]), FROM, message => (made.push(message.queueOffsetNumber), message))
+  const list = new RecordList(
+    recordsIn(recordsAt([1, 2, 3, 4])).chunks,
+    FROM,
+    message => (made.push(message.queueOffsetNumber), message)
+  )
   const waiting = new WaitingMessages(list)
   const [first, second] = waiting.peek(2)
   assert.deepEqual(made, [1, 2])

@@ -6,6 +6,7 @@ import type { PushConsumerInit } from '../../../../ts/consumer/config/options.js
 import type { MessageListenerConcurrently } from '../../../../ts/consumer/listener/types.js'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { recordsIn } from '../../../../ts/remoting/completion-reader.js'
 import type { FakePull } from '../../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
@@ -108,7 +109,7 @@ class Member {
 
   async receive(queueId: number, ...offsets: number[]): Promise<void> {
     const next = Long.fromNumber(offsets.at(-1)! + 1)
-    this.pullOf(queueId).answer({ messages: recordsAt(offsets), messageCount: offsets.length, nextBeginOffset: next })
+    this.pullOf(queueId).answer({ records: recordsIn(recordsAt(offsets)), nextBeginOffset: next })
     await settle()
   }
 }
