@@ -15,9 +15,12 @@ let sliceEndsMs: number | undefined
 const waiting: (() => void)[] = []
 let isReleasing = false
 
-/** Whether the slice is used up, so that the next step has to wait for {@link ownTurn}. The first call begins a slice. */
-export function mustYield(): boolean {
-  const nowMs = timers.elapsed()
+/**
+ * Whether the slice is used up, so that the next step has to wait for {@link ownTurn}. The first call begins a slice.
+ *
+ * @param nowMs by `timers.elapsed()`, if the caller has just read that
+ */
+export function mustYield(nowMs = timers.elapsed()): boolean {
   if (sliceEndsMs !== undefined) return nowMs >= sliceEndsMs
   sliceEndsMs = nowMs + SLICE_MS
   inNextTurn(endSlice)
@@ -48,9 +51,9 @@ export class CallPacer {
   /** Calls that start one by one, each after its own I/O, would otherwise each pay for a measurement. */
   #nextSampleMs = 0
 
-  /** Whether the next call has to wait for {@link turn}. */
-  mustWait(): boolean {
-    return this.#count >= this.#size || mustYield()
+  /** Whether the next call has to wait for {@link turn}. @param nowMs see {@link mustYield} */
+  mustWait(nowMs?: number): boolean {
+    return this.#count >= this.#size || mustYield(nowMs)
   }
 
   /** Resolves when it is worth asking {@link mustWait} again. */

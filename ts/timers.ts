@@ -10,6 +10,7 @@ function realMethod<T extends object, Name extends keyof T>(object: T, name: Nam
 
 const { timeOrigin } = performance
 const elapsed = realMethod(performance, 'now')
+const nowAt = (elapsedMs: number): number => Math.floor(timeOrigin + elapsedMs)
 const wait = realMethod(scheduler, 'wait') as (ms: number, options: { ref: boolean }) => Promise<void>
 const nextTick = process.nextTick.bind(process)
 
@@ -96,7 +97,9 @@ export const timers = {
   /** Monotonic time in milliseconds, with a fraction. */
   elapsed,
   /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */
-  now: (): number => Math.floor(timeOrigin + elapsed())
+  now: (): number => nowAt(elapsed()),
+  /** What `now()` was at a reading of `elapsed()`, so that one reading can serve for both. */
+  nowAt
 }
 
 /** Resolves after so many milliseconds of real time. */

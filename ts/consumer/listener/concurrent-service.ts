@@ -135,11 +135,11 @@ export class ConsumeConcurrentlyService
    * (`ConsumeMessageConcurrentlyService.java#ConsumeRequest`).
    */
   #settle(worker: ConcurrentWorker, acknowledged: number, delayLevel: number, error: Error | undefined): void {
-    const { messages } = worker
+    const { messages, endedMs } = worker
     const processQueue = worker.source!.processQueue
     if (!processQueue.offsetReleased) {
       const all = acknowledged === messages.length
-      if (acknowledged > 0) this.finish(processQueue, all ? messages : messages.slice(0, acknowledged))
+      if (acknowledged > 0) this.finish(processQueue, all ? messages : messages.slice(0, acknowledged), endedMs)
       processQueue.stats.consumed += acknowledged
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
       if (!all && !(this.stopped && delayLevel >= 0)) {

@@ -118,10 +118,17 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     return !this.gate.isPaused
   }
 
-  /** Sets a worker's next messages and their source. If none may start now, marks it idle and returns false. */
-  next(worker: ListenerWorker<From, Context>): boolean {
+  /**
+   * Sets a worker's next messages and their source. If none may start now, marks it idle and returns false.
+   *
+   * @param elapsedMs a reading of `timers.elapsed()` since which none of the application's work has run
+   */
+  next(worker: ListenerWorker<From, Context>, elapsedMs: number | undefined): boolean {
     if (this.limiter !== undefined) this.waiting.endTurn()
-    while (this.#mayCall()) if (this.assign(worker)) return true
+    // An attempt that fails may have run a deserializer, so the next one needs a new reading.
+    for (let readingMs = elapsedMs; this.#mayCall(readingMs); readingMs = undefined) {
+      if (this.assign(worker)) return true
+    }
     this.idle.push(worker)
     this.#options.onCapacity?.()
     return false
@@ -245,10 +252,10 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   }
 
   /** Whether messages wait, and may start now. The work goes on after a pause, a rate limit or a turn of the event loop. */
-  #mayCall(): boolean {
+  #mayCall(elapsedMs?: number): boolean {
     if (this.waiting.length === 0 || this.gate.isPaused || this.#isReading) return false
     if (this.limiter?.available() === 0) return false
-    if (!this.#pacer.mustWait()) return true
+    if (!this.#pacer.mustWait(elapsedMs)) return true
     this.waiting.endTurn()
     if (!this.#awaitsTurn) void this.#workInOwnTurn()
     return false
@@ -272,8 +279,8 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   }
 
   /** Removes finished messages from their queue, and commits as far as that allows. */
-  protected finish(queue: HeldMessages, messages: readonly MessageExt[]): void {
-    const offset = queue.remove(messages)
+  protected finish(queue: HeldMessages, messages: readonly MessageExt[], nowMs?: number): void {
+    const offset = queue.remove(messages, nowMs)
     if (offset >= 0) this.#options.commit(queue, offset)
   }
 

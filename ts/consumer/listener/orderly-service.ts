@@ -93,7 +93,8 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: ConsumeOrderlyContext,
-    status: string
+    status: string,
+    endedMs: number
   ): void {
     const { processQueue } = serialQueue
     const { autoCommit } = context
@@ -104,7 +105,9 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
       this.scheduleAfter(this.pauseOf(context, messages), serialQueue)
     } else {
       processQueue.stats.consumed += messages.length
-      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.finish(processQueue, serialQueue.commit())
+      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) {
+        this.finish(processQueue, serialQueue.commit(), endedMs)
+      }
       this.advance(serialQueue)
     }
   }

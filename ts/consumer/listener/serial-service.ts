@@ -56,7 +56,8 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: Context,
-    status: string
+    status: string,
+    endedMs: number
   ): void
   /** How many retries a message gets. Never rejects. */
   protected abstract retryLimit(message: MessageExt): number | Promise<number>
@@ -126,11 +127,15 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   }
 
   /** The worker asks for its next messages when this returns. */
-  ended({ source, messages }: ListenerWorker<SerialQueue, Context>, context: Context, result: string | Error): void {
+  ended(
+    { source, messages, endedMs }: ListenerWorker<SerialQueue, Context>,
+    context: Context,
+    result: string | Error
+  ): void {
     const serialQueue = source!
     // If the offset was released, these messages are redelivered to the queue's next owner.
     if (serialQueue.processQueue.offsetReleased) this.#end(serialQueue)
-    else if (typeof result === 'string') this.judge(serialQueue, messages, context, result)
+    else if (typeof result === 'string') this.judge(serialQueue, messages, context, result, endedMs)
     else void this.retry(serialQueue, messages, context, result)
     this.inFlight.ended(serialQueue.processQueue)
   }

@@ -20,6 +20,8 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
   source: From | undefined
   /** When the awaited call started, in epoch milliseconds; 0 if there is none. */
   waitsSinceMs = 0
+  /** When the last call that did not throw ended, in epoch milliseconds. */
+  endedMs = 0
   /** Of the call that was last awaited. */
   context: Context | undefined
   /** Whether the current call was reported as too slow. */
@@ -53,7 +55,9 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
 
   /** Runs synchronously until the listener returns a promise. */
   readonly run = async (): Promise<void> => {
-    while (!this.replaced && this.#service.next(this)) {
+    // One reading after a call serves its statistics, its queue, and the event loop's slice.
+    let elapsedMs: number | undefined
+    while (!this.replaced && this.#service.next(this, elapsedMs)) {
       const { userQueue, stats } = this.source!.processQueue
       if (stats !== this.#stats) {
         this.#recordCalls()
@@ -71,10 +75,13 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
           this.context = context
           this.#service.awaitsCall()
           result = await result
-          this.#recordCalls()
         }
+        elapsedMs = timers.elapsed()
+        this.endedMs = timers.nowAt(elapsedMs)
+        if (this.waitsSinceMs > 0) this.#recordCalls(this.endedMs)
         status = this.#service.statusOf(result)
       } catch (error) {
+        elapsedMs = undefined
         this.#recordCalls()
         this.#service.threw(this, context, error)
         continue
@@ -87,8 +94,7 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
     this.source = undefined
   }
 
-  #recordCalls(): void {
-    const nowMs = timers.now()
+  #recordCalls(nowMs = timers.now()): void {
     if (this.#stats !== undefined) {
       this.#stats.calls += this.#count
       this.#stats.callMs += nowMs - this.#startMs

@@ -15,7 +15,7 @@ export interface HeldMessages {
   readonly dropped: boolean
   readonly offsetReleased: boolean
   readonly lock?: { readonly holds: boolean } | undefined
-  remove(messages: readonly MessageExt[]): number
+  remove(messages: readonly MessageExt[], nowMs?: number): number
   began(): void
   ended(): void
 }

@@ -181,10 +181,11 @@ export class ProcessQueue {
   /**
    * Marks messages as done.
    *
+   * @param nowMs if the caller has just read the clock
    * @returns the offset to commit; −1 if nothing was held, or the offset was released
    */
-  remove(messages: readonly MessageExt[]): number {
-    this.lastConsumeTimestamp = timers.now()
+  remove(messages: readonly MessageExt[], nowMs = timers.now()): number {
+    this.lastConsumeTimestamp = nowMs
     this.#onRemoved?.()
     if (this.#messageCount === 0) return -1
     let freedBytes = 0
