@@ -109,12 +109,13 @@ export async function measureWorkload(
   if (workload.backlog && logDirectory === undefined) return undefined
   // The kernel may have evicted some of it since the last read.
   if (workload.backlog === 'cached') await measureDrain(system, options)
-  const topics = await prepare(system, workload, options.seconds / 2)
+  const seconds = options.seconds * (workload.durationFactor ?? 1)
+  const topics = await prepare(system, workload, seconds / 2)
   try {
-    if (!workload.backlog) return await offer(system, topics, workload, options.seconds)
+    if (!workload.backlog) return await offer(system, topics, workload, seconds)
     const cachedShare = workload.backlog === 'cold' ? evict(logDirectory!) : undefined
     const [measured, backlogPerSecond] = await Promise.all([
-      offer(system, topics, workload, options.seconds),
+      offer(system, topics, workload, seconds),
       measureDrain(system, options)
     ])
     return cachedShare === undefined ? measured : { ...measured, backlogPerSecond, cachedShare }

@@ -12,6 +12,8 @@ export interface Workload {
   /** Consumer groups; each gets every message. */
   readonly groups: number
   readonly body: Buffer
+  /** Its warm-up and its measurement take so many times as long as usual. @default 1 */
+  readonly durationFactor?: number
   /** Another process drains a backlog meanwhile. The cached one shows how much of the disturbance is not the disk's. */
   readonly backlog?: 'cached' | 'cold'
 }
@@ -39,7 +41,8 @@ export const WORKLOADS: readonly Workload[] = [
   BASE,
   { ...BASE, name: '10,000/s', rate: 10_000 },
   { ...BASE, name: '16 KiB JSON, 1,000/s', body: jsonBody() },
-  { ...BASE, name: '10 groups, 1,000/s', groups: 10 },
+  // In the first seconds V8's compiler takes the cores for milliseconds at a time, and that decides the p99.
+  { ...BASE, name: '10 groups, 1,000/s', groups: 10, durationFactor: 5 },
   { ...BASE, name: '1,000 topics, 5,000/s', rate: 5_000, topics: 1_000, queues: 1 },
   { ...BASE, name: 'cached backlog, 1,000/s', backlog: 'cached' },
   { ...BASE, name: 'cold backlog, 1,000/s', backlog: 'cold' }

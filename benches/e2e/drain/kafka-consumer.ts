@@ -1,7 +1,7 @@
 /** The consumer of `@platformatic/kafka`, which commits once a second. Arguments: PACKAGE_DIRECTORY BROKER. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { serveConsumer } from './meter.js'
+import { awaitEach, serveConsumer } from './meter.js'
 import type { Way } from './ways.js'
 
 /** What is used of the package. */
@@ -26,9 +26,12 @@ const { Consumer } = createRequire(join(packageDirectory, 'package.json'))('@pla
 const text = (bytes?: Buffer) => bytes?.toString()
 const TEXTS = { key: text, headerKey: text, headerValue: text }
 
+const readJson = ({ value }: KafkaMessage) => (JSON.parse(value.toString()) as { id: string }).id
+
 const READS: Partial<Record<Way, (message: KafkaMessage) => unknown>> = {
   fields: ({ offset, key, headers }) => offset >= 0n && key && headers.get('tag') && headers.get('tenant'),
-  json: ({ value }) => (JSON.parse(value.toString()) as { id: string }).id
+  json: readJson,
+  awaited: readJson
 }
 
 void serveConsumer(async ({ way, topic, group }, meter) => {
@@ -46,6 +49,8 @@ void serveConsumer(async ({ way, topic, group }, meter) => {
   })
   const stream = await consumer.consume({ topics: [topic], mode: 'earliest', autocommit: 1_000 })
   const read = READS[way] ?? (({ value }) => value.length)
-  if (way !== 'loop') return stream.on('data', message => meter.count(read(message)))
-  for await (const message of stream) meter.count(read(message))
+  const handle = (message: KafkaMessage) => meter.count(read(message))
+  if (way === 'awaited') return awaitEach(stream, handle)
+  if (way !== 'loop') return stream.on('data', handle)
+  for await (const message of stream) handle(message)
 })

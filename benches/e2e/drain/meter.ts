@@ -60,6 +60,12 @@ export class Meter {
   }
 }
 
+/** An async handler with a client that does not wait for its callbacks. */
+export async function awaitEach<T>(messages: AsyncIterable<T>, handle: (message: T) => void): Promise<void> {
+  const handler = async (message: T) => handle(message)
+  for await (const message of messages) await handler(message)
+}
+
 /** The whole life of a consumer's process. The driver kills it when it has the result of its one request. */
 export async function serveConsumer(consume: (request: ReceiveRequest, meter: Meter) => Promise<void>): Promise<void> {
   await serveRequests((request: ReceiveRequest) => {

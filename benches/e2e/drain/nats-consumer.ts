@@ -1,7 +1,7 @@
 /** A durable consumer of `@nats-io/jetstream`. Arguments: PACKAGE_DIRECTORY SERVER. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { serveConsumer } from './meter.js'
+import { awaitEach, serveConsumer } from './meter.js'
 import type { Way } from './ways.js'
 
 /** What is used of the packages. */
@@ -35,7 +35,8 @@ const { jetstream, jetstreamManager } = requirePackage('@nats-io/jetstream') as 
 
 const READS: Partial<Record<Way, (message: NatsMessage) => unknown>> = {
   fields: ({ seq, subject, headers }) => seq && subject && headers.get('key') && headers.get('tenant'),
-  json: message => message.json().id
+  json: message => message.json().id,
+  awaited: message => message.json().id
 }
 
 void serveConsumer(async ({ way, topic, group }, meter) => {
@@ -50,6 +51,7 @@ void serveConsumer(async ({ way, topic, group }, meter) => {
     if (++received % ACKNOWLEDGE_EVERY === 0) message.ack()
   }
   const options = { max_messages: 2_000 }
+  if (way === 'awaited') return awaitEach(await consumer.consume(options), handle)
   if (way !== 'loop') return void (await consumer.consume({ ...options, callback: handle }))
   for await (const message of await consumer.consume(options)) handle(message)
 })

@@ -22,13 +22,13 @@ const forEachTag = <T>(value: T): Record<string, T> => Object.fromEntries(TAGS.m
 
 function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () => Promise<void>> {
   const settings = { namesrvAddr, consumerGroup: group, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
-  const plain = async (message: MessageExt) => meter.count(message.bodyLength)
+  const plain = (message: MessageExt) => meter.count(message.bodyLength)
   function push(subscribe: (consumer: PushConsumer) => void, options: Partial<PushConsumerOptions> = {}) {
     const consumer = new PushConsumer({ ...settings, ...options })
     subscribe(consumer)
     return consumer.start()
   }
-  const handle = (handler: typeof plain, options?: Partial<PushConsumerOptions>) =>
+  const handle = (handler: (message: MessageExt) => unknown, options?: Partial<PushConsumerOptions>) =>
     push(consumer => consumer.subscribe(topic, '*', handler), options)
 
   return {
@@ -38,13 +38,14 @@ function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () 
     },
     handler: () => handle(plain),
     fields: () =>
-      handle(async message => {
+      handle(message => {
         meter.count(message.msgId && message.tags && message.keys && message.getUserProperty('tenant'))
       }),
-    json: () => handle(async message => meter.count(message.json<Order>().id)),
+    json: () => handle(message => meter.count(message.json<Order>().id)),
+    awaited: () => handle(async message => meter.count(message.json<Order>().id)),
     typed() {
       const orders = defineTopic(topic, forEachTag(jsonSerializer<Order>()))
-      const handlers = forEachTag(async ({ value }: { value: Order }) => meter.count(value.id))
+      const handlers = forEachTag(({ value }: { value: Order }) => meter.count(value.id))
       return push(consumer => consumer.subscribe(orders, handlers))
     },
     orderly: () => push(consumer => consumer.subscribe(topic, '*', plain, { orderly: 'orderingKey' })),
@@ -63,7 +64,7 @@ function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () 
       push(
         consumer => {
           consumer.subscribe(topic)
-          consumer.registerMessageListener(async messages => {
+          consumer.registerMessageListener(messages => {
             for (const message of messages) meter.count(message.bodyLength)
           })
         },

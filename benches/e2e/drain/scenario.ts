@@ -1,5 +1,6 @@
 /** What each usual way of receiving costs, beside the consumers of other systems. */
 import { roundsOption, secondsOption, warmupOption } from '../../runner/options.js'
+import { progress } from '../../runner/progress.js'
 import { ROWS_OPTION, chooseRows } from '../../runner/rows.js'
 import type { Run } from '../../runner/run.js'
 import type { Figures, Scenario, System } from '../../runner/scenario.js'
@@ -8,15 +9,14 @@ import { checkRoom, gibOfMeasure } from '../disk.js'
 import { CLIENT_CPU, RATE, SERVER_CPU } from '../real/measure.js'
 import { REAL_TOPIC } from '../real/rows.js'
 import { type Filled, INSTALL, type Installed, type SystemName, TITLES } from './systems.js'
-import { WAYS, type Way } from './ways.js'
+import { type Received, WAYS, type Way } from './ways.js'
 
 type Started = Filled & Pick<Installed, 'ways'>
 
 let groups = 0
 
-async function receiveOnce({ options }: Run, system: Started, way: Way): Promise<Figures | undefined> {
-  if (!system.ways.includes(way)) return undefined
-  const { messages, seconds, mainThreadSeconds, clientSeconds, serverSeconds } = await system.receive({
+function receive({ options }: Run, system: Started, way: Way): Promise<Received> {
+  return system.receive({
     way,
     topic: REAL_TOPIC,
     group: `drain_${++groups}`,
@@ -24,6 +24,11 @@ async function receiveOnce({ options }: Run, system: Started, way: Way): Promise
     seconds: options.number('seconds'),
     serverPids: system.serverPids
   })
+}
+
+async function receiveOnce(run: Run, system: Started, way: Way): Promise<Figures | undefined> {
+  if (!system.ways.includes(way)) return undefined
+  const { messages, seconds, mainThreadSeconds, clientSeconds, serverSeconds } = await receive(run, system, way)
   const microseconds = (total: number | undefined) => (total === undefined ? undefined : (total * 1e6) / messages)
   return {
     [RATE]: messages / seconds,
@@ -33,12 +38,23 @@ async function receiveOnce({ options }: Run, system: Started, way: Way): Promise
   }
 }
 
-function systemOf(run: Run, title: string, { start, ways, needsWarmUp }: Installed): System<Started> {
+/** A JVM's rate looks steady long before it is: Apache's pair still gets faster after two million messages. */
+async function warmUp(run: Run, title: string, system: Started): Promise<void> {
+  const wanted = run.options.count('warmup-messages')
+  // It compiles again when a handler of another kind appears, so it has to see them all.
+  for (let received = 0, turn = 0; received < wanted; turn++) {
+    received += (await receive(run, system, system.ways[turn % system.ways.length]!)).messages
+    progress(`warm-up: ${received} of ${wanted} messages`)
+  }
+  await run.warmUp(title, async () => (await receiveOnce(run, system, 'json'))![RATE]!)
+}
+
+function systemOf(run: Run, title: string, { start, ways, needsWarmUp }: Installed, node: string): System<Started> {
   return {
     title,
     async start(owned) {
-      const started = { ...(await start(run.options.count('backlog'), owned)), ways }
-      if (needsWarmUp) await run.warmUp(title, async () => (await receiveOnce(run, started, 'json'))![RATE]!)
+      const started = { ...(await start(run.options.count('backlog'), owned, node)), ways }
+      if (needsWarmUp) await warmUp(run, title, started)
       return started
     },
     pausedPids: ({ pausedPids }) => pausedPids
@@ -47,13 +63,18 @@ function systemOf(run: Run, title: string, { start, ways, needsWarmUp }: Install
 
 async function compare(run: Run): Promise<void> {
   checkRoom(gibOfMeasure({ seconds: 0 }))
-  const systems: System<Started>[] = []
+  const chosen = new Map<string, Installed>()
   for (const name of run.options.list('systems', Object.keys(TITLES) as SystemName[])) {
     const installed = await run.install(TITLES[name], INSTALL[name])
     if (installed === undefined) continue
     run.note(`${TITLES[name]}: ${installed.versions}.`)
-    systems.push(systemOf(run, TITLES[name], installed))
+    chosen.set(TITLES[name], installed)
   }
+  // Versions of V8 differ in the speed of `JSON.parse`, so ours runs on the one that the rivals need.
+  const running = { command: process.execPath, version: process.version }
+  const node = [...chosen.values()].find(installed => installed.node !== undefined)?.node ?? running
+  run.note(`All consumers for Node.js run on ${node.version}.`)
+  const systems = [...chosen].map(([title, installed]) => systemOf(run, title, installed, node.command))
   const measurements = Object.entries(WAYS).map(([way, name]) => ({
     name,
     measure: (system: Started) => receiveOnce(run, system, way as Way)
@@ -67,6 +88,7 @@ export const drain: Scenario = {
     rounds: roundsOption(),
     seconds: secondsOption(1.5),
     warmup: warmupOption(30),
+    'warmup-messages': { help: 'fewest that a JVM serves before that warm-up', default: 8_000_000, quick: 10_000 },
     backlog: { help: 'messages in the topic', default: 600_000, quick: 20_000 },
     systems: { help: 'the systems', default: Object.keys(TITLES).join() },
     rows: ROWS_OPTION

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
 import { LineProcess } from '../../../__test__/support/line-process.js'
 import { installPackages } from '../../install-packages.js'
-import { natsServer, nodeOfAtLeast } from '../../install-programs.js'
+import { type Program, natsServer, nodeOfAtLeast } from '../../install-programs.js'
 import { startJetStreamServer } from '../../workloads/systems.js'
 import { Load } from '../load.js'
 import { NATS_CLIENT } from '../node-clients/systems.js'
@@ -36,13 +36,15 @@ export interface Installed {
   /** Whether its server or its client is a JVM. */
   readonly needsWarmUp: boolean
   readonly ways: readonly Way[]
-  /** Adds all that must be stopped to `owned`. */
-  start(backlog: number, owned: AsyncDisposable[]): Promise<Filled>
+  /** The Node.js that its client needs, which may be newer than the one that is running. */
+  readonly node?: Program
+  /** Adds all that must be stopped to `owned`. @param node the command that runs every consumer for Node.js */
+  start(backlog: number, owned: AsyncDisposable[], node: string): Promise<Filled>
 }
 
 const FILL_ROW: Row = { name: 'the backlog', shape: 'ordered', kafkaCall: 512, natsBatch: 256 }
 const FILL_WINDOW_SECONDS = 0.5
-const RIVALS_WAYS: readonly Way[] = ['handler', 'fields', 'json', 'loop']
+const RIVALS_WAYS: readonly Way[] = ['handler', 'fields', 'json', 'awaited', 'loop']
 
 /** Sends at least `backlog` messages, and ends the load. */
 async function fill(started: Load, backlog: number): Promise<void> {
@@ -85,37 +87,38 @@ async function startApachesPair(backlog: number, owned: AsyncDisposable[]): Prom
 /** Each installs what its system needs, or rejects. */
 export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
   ours: async () => ({
-    versions: NODE,
+    versions: `the broker on ${NODE}`,
     needsWarmUp: false,
     ways: Object.keys(WAYS) as Way[],
-    async start(backlog, owned) {
+    async start(backlog, owned, node) {
       const server = await startNative()
       const nameServer = await fillBroker(server, backlog, owned)
-      return withNodeConsumer(server.pids, process.execPath, 'our-consumer.js', [nameServer])
+      return withNodeConsumer(server.pids, node, 'our-consumer.js', [nameServer])
     }
   }),
 
   async kafka() {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
-    const start: Installed['start'] = async (backlog, owned) => {
+    const start: Installed['start'] = async (backlog, owned, node) => {
       const server = await startKafka(classPath)
       owned.push(server)
       await fill(Load.kafka(client.node, client.directory, server.address), backlog)
-      return withNodeConsumer(server.pids, client.node, 'kafka-consumer.js', [client.directory, server.address])
+      return withNodeConsumer(server.pids, node, 'kafka-consumer.js', [client.directory, server.address])
     }
-    return { versions: `${version}, ${client.version}`, needsWarmUp: true, ways: RIVALS_WAYS, start }
+    const versions = `${version}, ${client.version}`
+    return { versions, node: await nodeOfAtLeast(22), needsWarmUp: true, ways: RIVALS_WAYS, start }
   },
 
   async nats() {
     const [program, node, directory] = [await natsServer(), await nodeOfAtLeast(22), await installPackages(NATS_CLIENT)]
-    const start: Installed['start'] = async (backlog, owned) => {
+    const start: Installed['start'] = async (backlog, owned, command) => {
       const server = await startJetStreamServer(program)
       owned.push(server)
       await fill(Load.nats(node.command, directory, server.address), backlog)
-      return withNodeConsumer(server.pids, node.command, 'nats-consumer.js', [directory, server.address])
+      return withNodeConsumer(server.pids, command, 'nats-consumer.js', [directory, server.address])
     }
     const versions = `${program.version}, ${NATS_CLIENT[0]} on Node.js ${node.version}`
-    return { versions, needsWarmUp: false, ways: RIVALS_WAYS, start }
+    return { versions, node, needsWarmUp: false, ways: RIVALS_WAYS, start }
   },
 
   async apache() {
@@ -123,7 +126,7 @@ export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
     return {
       versions: APACHE,
       needsWarmUp: true,
-      ways: ['handler', 'fields', 'json', 'batch'],
+      ways: ['handler', 'fields', 'json', 'awaited', 'batch'],
       start: startApachesPair
     }
   }

@@ -1,11 +1,15 @@
 /** The ways in which applications receive: the rows of the comparison. */
 
-/** By their names in the requests to a consumer's process, with their titles. */
+/**
+ * By their names in the requests to a consumer's process, with their titles. Every system's handler is synchronous,
+ * unless the title says otherwise.
+ */
 export const WAYS = {
   parse: 'JSON.parse alone, without a consumer',
   handler: 'a handler that reads nothing',
   fields: 'it reads id, tag, key and a property',
   json: 'it parses the JSON',
+  awaited: 'an async handler parses the JSON',
   typed: 'a typed topic, without validation',
   orderly: 'orderly by key',
   traced: 'OpenTelemetry, sampling 1 %',

@@ -50,7 +50,7 @@ final class LoadConsumer {
         Predicate<MessageExt> read = switch (way) {
             case "fields" -> message -> message.getMsgId() != null && message.getTags() != null
                 && message.getKeys() != null && message.getUserProperty("tenant") != null;
-            case "json" -> message -> JSON.parseObject(message.getBody()).containsKey("id");
+            case "json", "awaited" -> message -> JSON.parseObject(message.getBody()).containsKey("id");
             default -> message -> message.getBody().length > 0;
         };
         ReceiveMeter meter = new ReceiveMeter(request);

@@ -8,6 +8,7 @@ interface Nats {
       streams: { add(config: object): Promise<unknown> }
       consumers: { add(stream: string, config: object): Promise<unknown> }
     }>
+    close(): Promise<void>
     jetstream(options: { timeout: number }): {
       publish(subject: string, body: Uint8Array): Promise<unknown>
       consumers: { get(stream: string, name: string): Promise<Consumer> }
@@ -22,9 +23,13 @@ interface Consumer {
   }): Promise<{ close(): Promise<unknown> }>
 }
 
-/** JetStream with file storage. The topics of a workload are subjects of one stream, as NATS recommends. */
+/**
+ * JetStream with file storage. The topics of a workload are subjects of one stream, as NATS recommends. Each group has
+ * a connection of its own, as with the other systems, because groups stand for different applications.
+ */
 export async function natsDriver(servers: string, packageDirectory: string): Promise<Driver> {
-  const connection = await (createRequire(__filename)(packageDirectory) as Nats).connect({ servers })
+  const nats = createRequire(__filename)(packageDirectory) as Nats
+  const connection = await nats.connect({ servers })
   const manager = await connection.jetstreamManager()
   const stream = connection.jetstream({ timeout: 30_000 })
   return {
@@ -34,7 +39,8 @@ export async function natsDriver(servers: string, packageDirectory: string): Pro
     send: (topic, body) => stream.publish(topic, body),
     async consume(group, [name = ''], onMessage) {
       await manager.consumers.add(name, { durable_name: group, ack_policy: 'explicit', max_ack_pending: 20_000 })
-      const consumer = await stream.consumers.get(name, group)
+      const own = await nats.connect({ servers })
+      const consumer = await own.jetstream({ timeout: 30_000 }).consumers.get(name, group)
       const messages = await consumer.consume({
         max_messages: 1_000,
         callback(message) {
@@ -42,7 +48,10 @@ export async function natsDriver(servers: string, packageDirectory: string): Pro
           message.ack()
         }
       })
-      return async () => void (await messages.close())
+      return async () => {
+        await messages.close()
+        await own.close()
+      }
     }
   }
 }
