@@ -74,6 +74,10 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     return new ConsumeOrderlyContext(mq, this.inFlight.signal)
   }
 
+  protected override onlySerialQueueIdOf({ messageQueue }: HeldMessages): string | undefined {
+    return this.#options.keyOf === undefined ? messageQueue.key : undefined
+  }
+
   protected serialQueueIdOf(message: MessageExt, { messageQueue, userQueue }: HeldMessages): string | undefined {
     const { keyOf, report } = this.#options
     if (keyOf === undefined) return messageQueue.key

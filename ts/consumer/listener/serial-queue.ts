@@ -37,8 +37,8 @@ export class SerialQueue {
     return !this.waits && this.#taken.length === 0
   }
 
-  add(list: MessageList, index: number): void {
-    this.#waiting.add(list, index, index + 1)
+  add(list: MessageList, start: number, end = start + 1): void {
+    this.#waiting.add(list, start, end)
   }
 
   /** The next messages, at most `count`. */

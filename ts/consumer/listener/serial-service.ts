@@ -51,6 +51,8 @@ export abstract class SerialService<Context extends CallContext> extends Listene
 
   /** Undefined if the message needs no order. */
   protected abstract serialQueueIdOf(message: MessageExt, queue: HeldMessages): string | undefined
+  /** The serial queue of all messages of a queue, if there is only one. They need not be read for it then. */
+  protected onlySerialQueueIdOf?(queue: HeldMessages): string | undefined
   /** Acts on the result of a call that has not thrown. */
   protected abstract judge(
     serialQueue: SerialQueue,
@@ -74,7 +76,14 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   }
 
   take(messages: MessageList, queue: HeldMessages): void {
-    if (this.stopped || queue.dropped) return
+    if (this.stopped || queue.dropped || messages.length === 0) return
+    const onlyId = this.onlySerialQueueIdOf?.(queue)
+    if (onlyId !== undefined) {
+      const serialQueue = this.#serialQueueOf(queue, this.waiting.laneOf(queue.messageQueue), onlyId)
+      serialQueue.add(messages, 0, messages.length)
+      if (!serialQueue.busy) this.schedule(serialQueue)
+      return this.work()
+    }
     this.#unsorted.push({ messages, queue, lane: this.#unsorted.laneOf(queue.messageQueue), position: 0 })
     if (this.#unsorted.length === 1) this.#sort()
   }
