@@ -84,6 +84,14 @@ pub struct NativeChannels {
 
 guard_finalizer!(NativeChannels);
 
+/// A worker thread may end without closing its client. The handler and its channels refer to each other, so they would
+/// stay in memory with all the records that wait there.
+impl Drop for NativeChannels {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
 /// The I/O thread of all clients of this process.
 static IO: SharedThreads = SharedThreads::new("rocketmq-client");
 
