@@ -1,18 +1,29 @@
 /** A consumer through real connections to a broker whose answers to pulls are wrong: no offset is lost, and no message. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ProtocolError, PushConsumer, compressBody, decodeRecord, encodeRecord } from '../../../ts/index.js'
+import {
+  ProtocolError,
+  PushConsumer,
+  type PushConsumerOptions,
+  compressBody,
+  decodeRecord,
+  encodeRecord
+} from '../../../ts/index.js'
 import type { NativeFrame } from '../../../ts/native.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { untilNothingWaits, waitingBodies } from '../../support/addon.js'
 import '../../support/background-errors.js'
 import { FakeCluster, reply } from '../../support/fakes/fake-server.js'
-import { recordsAt } from '../../support/fakes/records.js'
+import { range, recordsAt } from '../../support/fakes/records.js'
 import { until } from '../../support/until.js'
 
 const FIRST_OFFSET = 100
 
 /** A consumer of the topic `T`, both queues from offset 100; `onPull` answers the pulls of queue 0, the others are held. */
-async function setUp(onPull: (request: NativeFrame, count: number) => Buffer | undefined) {
+async function setUp(
+  onPull: (request: NativeFrame, count: number) => Buffer | undefined,
+  options: Partial<PushConsumerOptions> = {}
+) {
   const cluster = await FakeCluster.start('a')
   const reports: { error: Error; doing: string }[] = []
   const bodies: string[] = []
@@ -20,7 +31,8 @@ async function setUp(onPull: (request: NativeFrame, count: number) => Buffer | u
     namesrvAddr: cluster.nameServerAddress,
     consumerGroup: 'cg',
     pullTimeDelayMillsWhenException: 5,
-    onError: (error, doing) => reports.push({ error, doing })
+    onError: (error, doing) => reports.push({ error, doing }),
+    ...options
   })
   consumer.subscribe('T')
   consumer.registerMessageListener(messages => void bodies.push(...messages.map(message => message.body.toString())))
@@ -68,8 +80,8 @@ function offsetToCommit({ extFields }: NativeFrame): string | undefined {
   return extFields['commitOffset']
 }
 
-function found(request: NativeFrame, records: readonly Buffer[]): Buffer {
-  const next = String(FIRST_OFFSET + records.length)
+function found(request: NativeFrame, records: readonly Buffer[], first = FIRST_OFFSET): Buffer {
+  const next = String(first + records.length)
   const extFields = { suggestWhichBrokerId: '0', nextBeginOffset: next, minOffset: '0', maxOffset: next }
   return reply(request, { extFields, body: Buffer.concat(records) })
 }
@@ -151,5 +163,62 @@ describe('a consumer whose broker answers a pull', () => {
       report!.error.message,
       /topic=T, brokerName=a, queueId=0\] .*101: malformed Zlib data: .*; 103: unknown compression type 7 in the sysFlag$/
     )
+  })
+})
+
+describe('a consumer whose broker sends a response of several chunks', () => {
+  const OFFSETS = range(FIRST_OFFSET, 30)
+  const bodyAt = (offset: number): string => String(offset).padEnd(10_000)
+  const recordsFrom = (first: number): Buffer[] => OFFSETS.slice(first - FIRST_OFFSET).map(at => record(at, bodyAt(at)))
+
+  /** The broker responds from the requested offset on. `spoil` may change the records of its first response. */
+  function setUpSpoiled(spoil: (records: Buffer[]) => unknown, options?: Partial<PushConsumerOptions>) {
+    return setUp((request, count) => {
+      const first = Number(request.extFields['queueOffset'])
+      const records = recordsFrom(first)
+      if (count === 1) spoil(records)
+      return records.length === 0 ? undefined : found(request, records, first)
+    }, options)
+  }
+
+  async function assertReceives(bodies: readonly string[], offsets: readonly number[]): Promise<void> {
+    await until('all are delivered', () => bodies.length >= offsets.length, { everyMs: 5 })
+    assert.deepEqual(bodies.map(Number), offsets)
+    await untilNothingWaits()
+  }
+
+  // With seven records in a chunk, these are the first of a chunk and one in the middle.
+  for (const index of [14, 17]) {
+    it(`keeps the messages before a malformed record at ${index}, and asks for that again`, async () => {
+      await using setting = await setUpSpoiled(records => records[index]!.writeInt32BE(0, 4))
+      await assertReceives(setting.bodies, OFFSETS)
+      assert.equal(setting.pulls[1]!.extFields['queueOffset'], String(FIRST_OFFSET + index))
+    })
+  }
+
+  it('delivers all but a body that does not inflate', async () => {
+    await using setting = await setUpSpoiled(records => (records[17] = record(117, 'no zlib', 0x301)))
+    await assertReceives(setting.bodies, OFFSETS.toSpliced(17, 1))
+    assert.match(setting.reports[0]!.error.message, /117: malformed Zlib data/)
+  })
+
+  it('delivers each message once if the response repeats earlier ones', async () => {
+    await using setting = await setUp((request, count) =>
+      count <= 2 ? found(request, recordsFrom(FIRST_OFFSET).slice(0, count * 15)) : undefined
+    )
+    await assertReceives(setting.bodies, OFFSETS)
+    assert.match(setting.reports[0]!.error.message, /returned 15 messages from before the requested offset/)
+  })
+
+  it('frees a response that an RPC hook rejects, and asks again', async () => {
+    let waitingAtRejection: number | undefined
+    function doAfterResponse(_address: string, request: { code: number }): void {
+      if (request.code !== RequestCode.PULL_MESSAGE || waitingAtRejection !== undefined || waitingBodies() < 2) return
+      waitingAtRejection = waitingBodies()
+      throw new Error('rejected')
+    }
+    await using setting = await setUpSpoiled(() => undefined, { rpcHook: [{ doBeforeRequest() {}, doAfterResponse }] })
+    await assertReceives(setting.bodies, OFFSETS)
+    assert.equal(setting.reports[0]!.error.message, 'rejected')
   })
 })

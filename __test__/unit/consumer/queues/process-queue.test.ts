@@ -5,6 +5,8 @@ import { ProcessQueue } from '../../../../ts/consumer/queues/process-queue.js'
 import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
+import { RecordChunk } from '../../../../ts/remoting/completion-reader.js'
+import type { PulledRecords } from '../../../../ts/remoting/types.js'
 import { range, recordsAt } from '../../../support/fakes/records.js'
 
 function messagesAt(...offsets: number[]): MessageExt[] {
@@ -23,7 +25,41 @@ function queueWith(messages: readonly MessageExt[]): ProcessQueue {
   return queue
 }
 
+/** A response with a chunk of 100 bytes for each list of offsets. `taken` gets the chunks that leave the addon. */
+function response(offsetsByChunk: readonly number[][], taken: number[] = []): PulledRecords {
+  const chunks = offsetsByChunk.map(
+    (offsets, index) => new RecordChunk(offsets.length, 100, () => (taken.push(index), recordsAt(offsets)))
+  )
+  return { chunks, bytes: 100 * chunks.length, queueOffsets: offsetsByChunk.flat(), last: Buffer.alloc(0) }
+}
+
 describe('the process queue', () => {
+  it('books a response without reading it, and lets go of each chunk after its last message', () => {
+    const [queue, taken] = [queueWith([]), []]
+    const records = response([[1, 2], [5]], taken)
+    assert.ok(queue.book(records, 10))
+    assert.deepEqual([queue.messageCount, queue.minOffset, queue.maxOffset, queue.heldBytes], [3, 11, 15, 200])
+    assert.deepEqual(taken, [])
+    const first = records.chunks[0]!
+    queue.remove(messagesAt(12))
+    assert.ok(first.buffer.length > 0)
+    assert.equal(queue.remove(messagesAt(11)), 15)
+    assert.deepEqual([first.buffer.length, queue.heldBytes], [0, 100])
+  })
+
+  it('books nothing of a response whose offsets do not ascend, nor after it was dropped', () => {
+    const queue = queueWith(messagesAt(4))
+    for (const offsets of [
+      [4, 5],
+      [5, 7, 6],
+      [5, 5]
+    ])
+      assert.equal(queue.book(response([offsets]), 0), false)
+    queue.drop()
+    assert.equal(queue.book(response([[5]]), 0), false)
+    assert.equal(queue.messageCount, 1)
+  })
+
   it('commits up to the first message that is not done', () => {
     const messages = messagesAt(10, 11, 12, 13)
     const queue = queueWith(messages)
