@@ -3,10 +3,10 @@ import type { Arrivals } from './arrivals.js'
 import { MIN_RESPONSE_BYTES } from './fetch-limit.js'
 import type { ProcessQueue } from './process-queue.js'
 
-/** A response is inflated in one go and held as a whole, so it stays this small even if its queue has more room. */
+/** A response is inflated in one go, so it stays this small even if its queue has more room. */
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024
 
-/** One slow or failing message keeps its whole response. That must leave room for the other messages of its queue. */
+/** One slow or failing message may keep its whole response. That must leave room for the other messages of its queue. */
 const RESPONSES_PER_QUEUE = 8
 
 /** The limits of one queue. They depend on the number of queues. */
