@@ -88,7 +88,7 @@ export const drain: Scenario = {
     rounds: roundsOption(),
     seconds: secondsOption(1.5),
     warmup: warmupOption(30),
-    'warmup-messages': { help: 'fewest that a JVM serves before that warm-up', default: 8_000_000, quick: 10_000 },
+    'warmup-messages': { help: 'fewest that a JVM serves before that warm-up', default: 5_000_000, quick: 10_000 },
     backlog: { help: 'messages in the topic', default: 600_000, quick: 20_000 },
     systems: { help: 'the systems', default: Object.keys(TITLES).join() },
     rows: ROWS_OPTION

@@ -66,7 +66,9 @@ pub fn inflate_each<'a>(
         let (record, behind) = split_first(done.rest);
         table.clear();
         let Err(PulledError { source, .. }) = decode_pulled(record, tags, limits, out, &mut table) else {
-            table.iter().for_each(|message| appended(message.queue_offset));
+            for message in &table {
+                appended(message.queue_offset);
+            }
             done.count += table.len();
             done.last_queue_offset = table.last().map(|last| last.queue_offset).or(done.last_queue_offset);
             done.rest = behind;
