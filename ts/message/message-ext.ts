@@ -93,7 +93,8 @@ export class MessageExt {
    */
   json<T = unknown>(): T {
     try {
-      return JSON.parse(this.bodyView.toString()) as T
+      const start = this.#bodyLengthAt + 4
+      return JSON.parse(this.#body?.toString() ?? this.#buffer.toString(undefined, start, start + this.bodyLength)) as T
     } catch (error) {
       throw new ProtocolError(`the body of message ${this.msgId} of topic ${this.topic} is not JSON`, { cause: error })
     }
