@@ -166,9 +166,16 @@ describe('a consumer whose broker answers a pull', () => {
   })
 })
 
+const bodyAt = (offset: number): string => String(offset).padEnd(10_000)
+
+async function assertReceives(bodies: readonly string[], offsets: readonly number[]): Promise<void> {
+  await until('all are delivered', () => bodies.length >= offsets.length, { everyMs: 5 })
+  assert.deepEqual(bodies.map(Number), offsets)
+  await untilNothingWaits()
+}
+
 describe('a consumer whose broker sends a response of several chunks', () => {
   const OFFSETS = range(FIRST_OFFSET, 30)
-  const bodyAt = (offset: number): string => String(offset).padEnd(10_000)
   const recordsFrom = (first: number): Buffer[] => OFFSETS.slice(first - FIRST_OFFSET).map(at => record(at, bodyAt(at)))
 
   /** The broker responds from the requested offset on. `spoil` may change the records of its first response. */
@@ -179,12 +186,6 @@ describe('a consumer whose broker sends a response of several chunks', () => {
       if (count === 1) spoil(records)
       return records.length === 0 ? undefined : found(request, records, first)
     }, options)
-  }
-
-  async function assertReceives(bodies: readonly string[], offsets: readonly number[]): Promise<void> {
-    await until('all are delivered', () => bodies.length >= offsets.length, { everyMs: 5 })
-    assert.deepEqual(bodies.map(Number), offsets)
-    await untilNothingWaits()
   }
 
   // With seven records in a chunk, these are the first of a chunk and one in the middle.
