@@ -32,6 +32,8 @@ export interface ReceivedFrom {
   readonly transactionCheck?: boolean
   /** @internal Set if the records are in buffers so small that a body needs no copy. */
   readonly bodiesAreViews?: boolean
+  /** The size of the response, if the message's buffer is only a part of it. */
+  readonly responseBytes?: number
 }
 
 const MAGIC_V2 = 0xdaa320ab | 0
@@ -53,6 +55,7 @@ export class MessageExt {
   /** The position of the i32 body length, computed once: it depends on the address families of the two hosts. */
   readonly #bodyLengthAt: number
   #topic: string | undefined
+  #tags: string | undefined
   #body: Buffer | undefined
   #properties: ReadonlyMap<string, string> | undefined
   #parsedWith: Parser | undefined
@@ -89,7 +92,8 @@ export class MessageExt {
    */
   json<T = unknown>(): T {
     try {
-      return JSON.parse(this.bodyView.toString()) as T
+      const start = this.#bodyLengthAt + 4
+      return JSON.parse(this.#body?.toString() ?? this.#buffer.toString(undefined, start, start + this.bodyLength)) as T
     } catch (error) {
       throw new ProtocolError(`the body of message ${this.msgId} of topic ${this.topic} is not JSON`, { cause: error })
     }
@@ -197,7 +201,8 @@ export class MessageExt {
     const view = this.bodyView
     if (this.#from.bodiesAreViews === true) return (this.#body = view)
     // It is quicker to ask the buffer for its length than its memory.
-    return (this.#body = 2 * view.length <= this.#buffer.length ? copyOf(view) : withoutNeighbours(view))
+    const responseBytes = this.#from.responseBytes ?? this.#buffer.length
+    return (this.#body = 2 * view.length <= responseBytes ? copyOf(view) : withoutNeighbours(view))
   }
 
   /** @internal The body without a copy, for code that does not keep it. */
@@ -258,7 +263,8 @@ export class MessageExt {
 
   /** The tag, if it has one. */
   get tags(): string | undefined {
-    return this.#property(MessageConst.TAGS)
+    // A consumer needs it to find the schema, and again to find the handler.
+    return (this.#tags ??= this.#property(MessageConst.TAGS))
   }
 
   /** The keys, separated by spaces. */

@@ -74,6 +74,10 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     return new ConsumeOrderlyContext(mq, this.inFlight.signal)
   }
 
+  protected override onlySerialQueueIdOf({ messageQueue }: HeldMessages): string | undefined {
+    return this.#options.keyOf === undefined ? messageQueue.key : undefined
+  }
+
   protected serialQueueIdOf(message: MessageExt, { messageQueue, userQueue }: HeldMessages): string | undefined {
     const { keyOf, report } = this.#options
     if (keyOf === undefined) return messageQueue.key
@@ -93,7 +97,8 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: ConsumeOrderlyContext,
-    status: string
+    status: string,
+    endedMs: number
   ): void {
     const { processQueue } = serialQueue
     const { autoCommit } = context
@@ -104,7 +109,9 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
       this.scheduleAfter(this.pauseOf(context, messages), serialQueue)
     } else {
       processQueue.stats.consumed += messages.length
-      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.finish(processQueue, serialQueue.commit())
+      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) {
+        this.finish(processQueue, serialQueue.commit(), endedMs)
+      }
       this.advance(serialQueue)
     }
   }

@@ -51,12 +51,15 @@ export abstract class SerialService<Context extends CallContext> extends Listene
 
   /** Undefined if the message needs no order. */
   protected abstract serialQueueIdOf(message: MessageExt, queue: HeldMessages): string | undefined
+  /** The serial queue of all messages of a queue, if there is only one. They need not be read for it then. */
+  protected onlySerialQueueIdOf?(queue: HeldMessages): string | undefined
   /** Acts on the result of a call that has not thrown. */
   protected abstract judge(
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: Context,
-    status: string
+    status: string,
+    endedMs: number
   ): void
   /** How many retries a message gets. Never rejects. */
   protected abstract retryLimit(message: MessageExt): number | Promise<number>
@@ -73,7 +76,14 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   }
 
   take(messages: MessageList, queue: HeldMessages): void {
-    if (this.stopped || queue.dropped) return
+    if (this.stopped || queue.dropped || messages.length === 0) return
+    const onlyId = this.onlySerialQueueIdOf?.(queue)
+    if (onlyId !== undefined) {
+      const serialQueue = this.#serialQueueOf(queue, this.waiting.laneOf(queue.messageQueue), onlyId)
+      serialQueue.add(messages, 0, messages.length)
+      if (!serialQueue.busy) this.schedule(serialQueue)
+      return this.work()
+    }
     this.#unsorted.push({ messages, queue, lane: this.#unsorted.laneOf(queue.messageQueue), position: 0 })
     if (this.#unsorted.length === 1) this.#sort()
   }
@@ -126,11 +136,15 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   }
 
   /** The worker asks for its next messages when this returns. */
-  ended({ source, messages }: ListenerWorker<SerialQueue, Context>, context: Context, result: string | Error): void {
+  ended(
+    { source, messages, endedMs }: ListenerWorker<SerialQueue, Context>,
+    context: Context,
+    result: string | Error
+  ): void {
     const serialQueue = source!
     // If the offset was released, these messages are redelivered to the queue's next owner.
     if (serialQueue.processQueue.offsetReleased) this.#end(serialQueue)
-    else if (typeof result === 'string') this.judge(serialQueue, messages, context, result)
+    else if (typeof result === 'string') this.judge(serialQueue, messages, context, result, endedMs)
     else void this.retry(serialQueue, messages, context, result)
     this.inFlight.ended(serialQueue.processQueue)
   }
