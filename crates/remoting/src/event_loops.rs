@@ -70,10 +70,21 @@ impl EventLoops {
         std::thread::available_parallelism().map_or(1, usize::from).min(8)
     }
 
-    /// The loop that the next connection should live on (round robin).
+    /// The loop that the next outgoing connection should live on (round robin).
     pub fn next(&self) -> &Handle {
         let index = self.next.fetch_add(1, Ordering::Relaxed) % self.handles.len();
         &self.handles[index]
+    }
+
+    /// A function that gives the loop for each connection of one port (round robin). Ports share no count, because each
+    /// client connects to the name server and then to the broker, which would so get only every second loop.
+    pub fn for_port(&self) -> impl FnMut() -> Handle + use<> {
+        let (handles, mut count) = (self.handles.clone(), self.next.fetch_add(1, Ordering::Relaxed));
+        move || {
+            let index = count % handles.len();
+            count = index + 1;
+            handles[index].clone()
+        }
     }
 
     /// What the connections share that are accepted on these loops, whatever their port and protocol.

@@ -232,7 +232,7 @@ async fn accept<S: Service>(
             reception.0.acceptance(Acceptance::Refused { cause });
         }
     };
-    let mut stopping = shared.stopping.subscribe();
+    let (mut stopping, mut next_loop) = (shared.stopping.subscribe(), loops.for_port());
     loop {
         let accepted = tokio::select! {
             biased;
@@ -255,7 +255,7 @@ async fn accept<S: Service>(
             admission.reserve(peer.ip()).map_err(|cause| admission.log_refusal(peer, &cause))
         };
         let Ok(reservation) = admission.as_ref().map_or(Ok(None), reserve) else { continue };
-        let (descriptor, event_loop) = (Descriptor::of(&stream), loops.next());
+        let (descriptor, event_loop) = (Descriptor::of(&stream), next_loop());
         // Register the socket with its own loop, or the connection would be woken through this one.
         let connection = stream.into_std().and_then(|stream| {
             let _in_runtime = event_loop.enter();

@@ -97,6 +97,7 @@ async fn accept(
     loops: Arc<EventLoops>,
     connections: watch::Sender<()>,
 ) {
+    let mut next_loop = loops.for_port();
     loop {
         let (socket, peer) = listener.accept(&grpc.connection_clock).await;
         let (close, evicted) = oneshot::channel();
@@ -111,7 +112,7 @@ async fn accept(
         // It has to be registered with the loop that it will live on. An error means that the peer has gone.
         let Ok(socket) = socket.into_std() else { continue };
         let (grpc, admission, counted) = (Arc::clone(&grpc), Arc::clone(&admission), connections.subscribe());
-        loops.next().spawn(async move {
+        next_loop().spawn(async move {
             if let Ok(socket) = TcpStream::from_std(socket) {
                 run_connection(socket, peer, grpc, &admission, Arc::new(slot), evicted).await;
             }

@@ -1,9 +1,11 @@
 //! What the server promises its peers, over raw sockets.
 
+use std::collections::HashSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -20,6 +22,7 @@ struct Echo {
     /// The number of the last burst with the body `mark`.
     marked_burst: AtomicUsize,
     disconnected: AtomicUsize,
+    threads: Mutex<HashSet<ThreadId>>,
 }
 
 impl Service for Echo {
@@ -27,6 +30,7 @@ impl Service for Echo {
 
     fn serve(&self, connection: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
         let number = self.bursts.fetch_add(1, Ordering::SeqCst);
+        self.threads.lock().insert(thread::current().id());
         while let Some(command) = burst.next_command() {
             self.served.fetch_add(1, Ordering::SeqCst);
             if command.body == b"mark" {
@@ -142,6 +146,20 @@ pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
         assert!(start.elapsed() < Duration::from_secs(20), "never: {what}");
         std::thread::yield_now();
     }
+}
+
+#[test]
+fn a_port_uses_all_loops_although_each_client_first_connects_to_another() {
+    let broker = started();
+    let (address, options) = (crate::ports::free_address(), ServerOptions::default());
+    let (echo, clock) = (Arc::new(Echo::default()), Arc::clone(&broker.clock));
+    let name_server = Server::bind_with(address, options, None, echo, &broker.loops, clock).unwrap();
+    for address in [name_server.local_addr(), broker.server.local_addr()].repeat(2) {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.write_all(&request(1, 1, b"")).unwrap();
+        read_frame(&mut stream);
+    }
+    assert_eq!(broker.echo.threads.lock().len(), 2);
 }
 
 #[test]
