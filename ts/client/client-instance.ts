@@ -384,8 +384,8 @@ export class ClientInstance {
    *
    * @returns false if there was no broker or no group
    */
-  sendHeartbeatToAllBrokers(): Promise<boolean> {
-    return this.#heartbeats.toAll()
+  sendHeartbeatToAllBrokers(onAccepted?: (address: string) => void): Promise<boolean> {
+    return this.#heartbeats.toAll(onAccepted)
   }
 
   /** Whether every broker of a route has accepted a heartbeat on its current connection. */

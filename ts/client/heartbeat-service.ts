@@ -67,6 +67,8 @@ export class HeartbeatService {
   readonly #known = new Map<string, string>()
   readonly #firstPause = new Backoff(FIRST_RECONNECT_MS, RECONNECT_INTERVAL_MS)
   readonly #rounds = new Rounds(() => this.#toAll())
+  /** The callers of {@link toAll} that wait for the next round, and want to know of each broker that accepts it. */
+  readonly #onAccepted: ((address: string) => void)[] = []
   #lastLossMs = -Infinity
 
   constructor(context: HeartbeatContext) {
@@ -82,9 +84,11 @@ export class HeartbeatService {
    * Sends a heartbeat to all masters, and to slaves too if there are consumers. Rounds do not overlap. Each sends the
    * state at its start, and calls during a round share the next one. A round waits for no sick broker, unless all are.
    *
+   * @param onAccepted called for each broker as soon as it has accepted the heartbeat
    * @returns false if there was no broker or no group
    */
-  toAll(): Promise<boolean> {
+  toAll(onAccepted?: (address: string) => void): Promise<boolean> {
+    if (onAccepted !== undefined) this.#onAccepted.push(onAccepted)
     return this.#rounds.next()
   }
 
@@ -156,9 +160,13 @@ export class HeartbeatService {
   }
 
   async #toAll(): Promise<boolean> {
+    const listeners = this.#onAccepted.splice(0)
     const addresses = this.#wanted()
     if (addresses.length === 0) return false
-    const heartbeats = addresses.map(address => ({ address, sent: this.#to(address) }))
+    const send = async (address: string): Promise<void> => {
+      if (await this.#to(address)) for (const listener of listeners) listener(address)
+    }
+    const heartbeats = addresses.map(address => ({ address, sent: send(address) }))
     await Promise.all(this.#context.health.preferred(heartbeats).map(({ sent }) => sent))
     return true
   }

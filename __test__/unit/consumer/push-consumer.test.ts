@@ -554,6 +554,27 @@ describe('the group', () => {
     await consumer.shutdown()
   })
 
+  it('reads on with a new filter while another broker and the name server hang', async t => {
+    const fixture = setUp(t)
+    const { remoting, consumer } = fixture
+    remoting.route({ T: { a: 1, b: 1 } })
+    await pulling(fixture, t)
+    const count = remoting.pulls.length
+    const healthy = remoting.pulls[0]!.address
+    let wake!: (answer: object) => void
+    const woken = new Promise<object>(resolve => (wake = resolve))
+    remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, () => woken)
+    remoting.answers.set(RequestCode.HEART_BEAT, ({ address }) => (address === healthy ? {} : woken))
+    consumer.subscribe('T', 'A || B')
+    await settle()
+    assert.deepEqual(
+      remoting.pulls.slice(count).map(({ address }) => address),
+      [healthy]
+    )
+    wake({})
+    await consumer.shutdown()
+  })
+
   it('stores offsets after 10 s and then every 5 s, if they changed or the broker may have lost them', async t => {
     const fixture = setUp(t)
     const { remoting, consumer } = fixture

@@ -303,11 +303,11 @@ export class GroupMember {
     this.#setSubscription(subscription)
     // A held pop with the old filter would skip what is sent from now on.
     if (isChanged) this.popping?.update()
-    const resumePulls = isChanged && !isNew ? this.#suspendPulls(topic) : undefined
-    const subscribing: Promise<unknown> = this.#findTopic(topic)
-      .then(() => this.#checkFilter(subscription))
-      .then(() => this.#sendHeartbeat())
-      .finally(resumePulls)
+    const announced =
+      isChanged && !isNew
+        ? this.#changeFilter(subscription)
+        : this.#findTopic(topic).then(() => this.#announce(subscription))
+    const subscribing: Promise<unknown> = announced
       .then(() => this.popping?.update())
       .then(() => (isNew ? this.startOffset.pin(this.queuesOf(topic)) : undefined))
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
@@ -398,19 +398,35 @@ export class GroupMember {
     current.set(subscription.topic, subscription)
   }
 
+  async #announce(subscription: SubscriptionData, onAccepted?: (address: string) => void): Promise<void> {
+    await this.#checkFilter(subscription)
+    await this.#sendHeartbeat(onAccepted)
+  }
+
   /**
-   * A pull with the old filter would skip messages that match the new one. One broker may have the new filter long
-   * before the last has responded, so the held pulls are given up at once.
+   * A pull with the old filter would skip messages that match the new one. So the held pulls are given up at once, and
+   * each queue is read again as soon as its own broker has the new filter.
    */
-  #suspendPulls(topic: string): () => void {
-    const pullAgain = (): void => {
-      for (const reader of this.assignment.readers) if (reader.messageQueue.topic === topic) reader.read()
+  async #changeFilter(subscription: SubscriptionData): Promise<void> {
+    const { topic } = subscription
+    const { routes } = this.instance
+    const readers = () => this.assignment.readers.filter(({ messageQueue }) => messageQueue.topic === topic)
+    const change = { subscription, confirmedBy: new Set<string>() }
+    const confirm = (address: string): void => {
+      change.confirmedBy.add(address)
+      for (const reader of readers()) {
+        if (routes.masterAddress(routes.brokerNameOf(reader.messageQueue)) === address) reader.read()
+      }
     }
-    const endChange = this.subscriptions.beginChange(topic)
-    pullAgain()
-    return () => {
-      endChange()
-      pullAgain()
+    this.subscriptions.changes.add(change)
+    for (const reader of readers()) reader.read()
+    try {
+      // The queues must not wait for a name server that hangs.
+      if (routes.get(topic) === undefined) await this.#findTopic(topic)
+      await this.#announce(subscription, confirm)
+    } finally {
+      this.subscriptions.changes.delete(change)
+      for (const reader of readers()) reader.read()
     }
   }
 
@@ -455,7 +471,7 @@ export class GroupMember {
       isSuspended: () => this.suspended,
       hasFilterHooks: () => this.#hooks?.anyFilter === true,
       pick: (messages, mq) => this.pick(messages, mq),
-      subscription: topic => subscriptions.announced(topic),
+      subscription: (topic, address) => subscriptions.announced(topic, address),
       stats: topic => this.stats(topic),
       fetchLimit: mq => this.fetchLimit(mq.topic, mq.brokerName),
       // As in Java, a pull consumer's pulls carry no offset: the broker might apply it after the final commit.
@@ -546,8 +562,8 @@ export class GroupMember {
   }
 
   /** Brokers need a consumer's heartbeat before it requests the group's member list. */
-  async #sendHeartbeat(): Promise<void> {
-    if (await this.subscriptions.announce()) this.instance.rebalanceImmediately()
+  async #sendHeartbeat(onAccepted?: (address: string) => void): Promise<void> {
+    if (await this.subscriptions.announce(onAccepted)) this.instance.rebalanceImmediately()
   }
 }
 

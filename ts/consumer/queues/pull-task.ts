@@ -64,8 +64,8 @@ export interface PullContext {
   readonly take: Arrivals['take']
   /** Settles the messages that could not be decompressed, and returns the others. */
   withoutCompressed(messages: readonly MessageExt[], queue: ProcessQueue): readonly MessageExt[]
-  /** A topic's subscription, as announced to the brokers. */
-  subscription(topic: string): SubscriptionData | undefined
+  /** A topic's subscription, as announced to the broker at this address. */
+  subscription(topic: string, address: string): SubscriptionData | undefined
   /** The statistics of a topic. */
   stats(topic: string): ConsumeStats
   fetchLimit(mq: MessageQueue): FetchLimit
@@ -164,10 +164,10 @@ export class PullTask implements QueueReader {
       return
     }
     const { routes } = this.#context.instance
-    const subscription = this.#context.subscription(this.#mq.topic)
     const broker = routes.findBroker(routes.brokerNameOf(this.#mq), wantsProbe ? MASTER_ID : this.#brokerId)
+    if (broker === undefined || (blocked && broker.slave)) return this.#masterMissing()
+    const subscription = this.#context.subscription(this.#mq.topic, broker.address)
     if (subscription === undefined) this.#pullLater(this.#context.config.pullTimeDelayMillsWhenException)
-    else if (broker === undefined || (blocked && broker.slave)) this.#masterMissing()
     else this.#request(broker, subscription, wantsProbe && !broker.slave)
   }
 

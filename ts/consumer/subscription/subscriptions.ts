@@ -1,14 +1,21 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 
+/** A new filter on its way to the brokers. */
+export interface FilterChange {
+  readonly subscription: SubscriptionData
+  /** The addresses of the brokers that have it. */
+  readonly confirmedBy: Set<string>
+}
+
 /** A member's subscriptions by topic, and the versions that its brokers have received. */
 export class Subscriptions {
   /** The subscriptions that heartbeats carry. */
   readonly current = new Map<string, SubscriptionData>()
+  /** Oldest first. */
+  readonly changes = new Set<FilterChange>()
   readonly #instance: ClientInstance
   #announced: ReadonlyMap<string, SubscriptionData> = new Map()
-  /** The topics whose new filter is on its way to the brokers. */
-  readonly #changes = new Set<{ readonly topic: string }>()
 
   constructor(instance: ClientInstance) {
     this.#instance = instance
@@ -21,20 +28,19 @@ export class Subscriptions {
 
   /**
    * The subscription to pull with, since brokers refuse versions newer than theirs. It is undefined if the topic is not
-   * subscribed, or while its filter changes.
+   * subscribed, or while this broker has not confirmed a new filter.
    */
-  announced(topic: string): SubscriptionData | undefined {
-    for (const change of this.#changes) if (change.topic === topic) return undefined
+  announced(topic: string, address: string): SubscriptionData | undefined {
     const current = this.current.get(topic)
+    if (current === undefined) return undefined
+    let announced = this.#announced.get(topic)
+    for (const { subscription, confirmedBy } of this.changes) {
+      if (subscription.topic !== topic) continue
+      if (!confirmedBy.has(address)) return undefined
+      announced = { ...current, subVersion: subscription.subVersion }
+    }
     // A broker may register us before its response arrives; its version is unknown until then.
-    return current === undefined ? undefined : (this.#announced.get(topic) ?? { ...current, subVersion: 0 })
-  }
-
-  /** Returns the function that ends the change. */
-  beginChange(topic: string): () => void {
-    const change = { topic }
-    this.#changes.add(change)
-    return () => this.#changes.delete(change)
+    return announced ?? { ...current, subVersion: 0 }
   }
 
   /** Whether the brokers have been sent a subscription to this topic. */
@@ -43,9 +49,9 @@ export class Subscriptions {
   }
 
   /** Sends the subscriptions to the brokers; false if there is no broker. */
-  async announce(): Promise<boolean> {
+  async announce(onAccepted?: (address: string) => void): Promise<boolean> {
     const sent = new Map(this.current)
-    const reached = await this.#instance.sendHeartbeatToAllBrokers()
+    const reached = await this.#instance.sendHeartbeatToAllBrokers(onAccepted)
     this.#announced = sent
     return reached
   }
