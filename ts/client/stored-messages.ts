@@ -1,4 +1,4 @@
-import { BrokerError, InvalidArgumentError, RouteError, quoted } from '../errors.js'
+import { BrokerError, InvalidArgumentError, RouteError, TimeoutError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
@@ -65,7 +65,12 @@ export async function findMessage(
   }
   // A search of all time reads every long-term file of the topic, and most lookups are for recent messages.
   const recently = Date.now() - UNIQUE_ID_DAYS * MS_PER_DAY
-  return (await search(recently, FOREVER_MS)) ?? (await viewEverywhere()) ?? search(0, recently)
+  const [recent] = await Promise.allSettled([search(recently, FOREVER_MS)])
+  if (recent.status === 'fulfilled') return recent.value ?? (await viewEverywhere()) ?? search(0, recently)
+  // An offset id needs no key index.
+  const viewed = await viewEverywhere()
+  if (viewed === undefined) throw recent.reason
+  return viewed
 }
 
 /**
@@ -91,7 +96,7 @@ export async function findMessagesByKey(
   return matching.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
 }
 
-/** Queries all brokers. It fails if all of them fail, or if one cannot tell yet and may have a message that is sought. */
+/** Queries all brokers. It fails if all of them fail, or if one that runs may have a message that is sought. */
 async function queryBrokers(
   instance: ClientInstance,
   topic: string,
@@ -115,9 +120,11 @@ async function queryBrokers(
   const failures = responses.flatMap((response): unknown[] => (response.status === 'rejected' ? [response.reason] : []))
   if (found.length === 0) throw failures[0]
   const messages = found.flat()
-  const undecided = failures.find(cannotTellYet)
-  const isFound = unique && messages.some(message => message.msgId === query.key)
-  if (undecided !== undefined && !isFound) throw undecided
+  if (unique && messages.some(message => message.msgId === query.key)) return messages
+  // A broker may wait for its index longer than this client does. It may also hang, so what others have is returned.
+  const timeout = messages.length === 0 ? failures.find(failure => failure instanceof TimeoutError) : undefined
+  const undecided = failures.find(cannotTellYet) ?? timeout
+  if (undecided !== undefined) throw undecided
   return messages
 }
 

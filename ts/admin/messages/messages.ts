@@ -91,7 +91,8 @@ export class MessageAdmin {
    * Finds the messages that have this key among their `keys`, oldest first.
    *
    * @param options `max` per broker, by default 32
-   * @throws BrokerError while a broker's key index is too far behind its log, as during a rebuild
+   * @throws BrokerError while a broker's key index is too far behind its log, as during a rebuild; TimeoutError if
+   *   one broker does not respond and the others have nothing
    */
   findByKey<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
