@@ -46,6 +46,8 @@ describe('what is read from a broker', () => {
     await setup.admin.apply({ topics })
     assert.deepEqual((await setup.admin.describe()).topics, topics)
     assert.deepEqual(await setup.admin.apply({ topics }), [])
+    const copiedFromMqadmin = { Logs: { queues: 2, attributes: { 'queue.type.requested': 'BatchCQ' } } }
+    assert.deepEqual(await setup.admin.apply({ topics: copiedFromMqadmin }), [])
   })
 
   it('is described without what cannot be made again, with a warning for each', async () => {

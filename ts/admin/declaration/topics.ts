@@ -4,7 +4,7 @@ import { counted } from '../../format.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { pause, timers } from '../../timers.js'
 import { defaultRetentionMs } from '../topics/retention.js'
-import { isBrokerAttribute } from '../topics/topic-attributes.js'
+import { isBrokerAttribute, requestedKey } from '../topics/topic-attributes.js'
 import type { TopicConfig, TopicSettings } from '../topics/topic-settings.js'
 import { SETTING_ATTRIBUTES, TOPIC_DEFAULTS, checkTopicSettings, wantedConfig } from '../topics/topic-settings.js'
 import { type Path, checkAt, mistake, pathText } from './paths.js'
@@ -50,7 +50,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
     if (SETTING_ATTRIBUTES.has(key)) throw mistake(at, `use the topic's field ${SETTING_ATTRIBUTES.get(key)} instead`)
     checkType(at, value, 'text?')
     check(at, name, { [ATTRIBUTE + key]: value })
-    wanted[ATTRIBUTE + key] = value
+    wanted[ATTRIBUTE + requestedKey(key)] = value
   }
   // A description has the broker's own attributes. They can be given to a new topic, but not to one that exists.
   const ofBroker = Object.keys(wanted).filter(isSetByBroker)

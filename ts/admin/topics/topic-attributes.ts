@@ -7,10 +7,9 @@ const FIRST_QUEUES = 'lite.first.queues'
 const BROKER_ATTRIBUTES = new Set([FIRST_QUEUES, 'pop.groups', 'retry.lost.before.ms', 'retry.topics'])
 const BROKER_ATTRIBUTE_PREFIX = 'expired.untold.'
 
-/** The attributes as they were given. Our broker keeps `queue.type=BatchCQ` under a key that Apache's ignores. */
-export function asRequested(stored: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
-  const { 'queue.type.requested': queueType, ...others } = stored
-  return queueType === undefined ? stored : { ...others, 'queue.type': queueType }
+/** An attribute's key as it was given. Our broker keeps `queue.type=BatchCQ` under a key that Apache's ignores. */
+export function requestedKey(stored: string): string {
+  return stored === 'queue.type.requested' ? 'queue.type' : stored
 }
 
 /** Whether the broker keeps its own notes about a topic in this attribute. */

@@ -2,7 +2,7 @@ import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
 import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import { PermName } from '../../route/topic-route-data.js'
 import type { ResponseBody } from '../requests/response-body.js'
-import { asRequested } from './topic-attributes.js'
+import { requestedKey } from './topic-attributes.js'
 
 const MAX_QUEUES = 65_535
 /** The attribute that holds `retentionMs`. */
@@ -86,7 +86,8 @@ export type WantedConfig = Omit<TopicConfig, 'attributes' | 'retentionMs' | 'lit
 
 /** Parses a topic's settings from a response. */
 export function topicConfig(response: ResponseBody): TopicConfig {
-  const attributes = asRequested(response.textEntries('attributes'))
+  const stored = Object.entries(response.textEntries('attributes'))
+  const attributes = Object.fromEntries(stored.map(([key, value]) => [requestedKey(key), value]))
   const retention = attributes[RETENTION_ATTRIBUTE]
   const liteExpirationMs = Number(attributes[LITE_EXPIRATION_ATTRIBUTE]) * MINUTE_MS
   return {

@@ -97,11 +97,16 @@ fn stored_key<'k>(key: &'k str, value: &str) -> &'k str {
     if key == QUEUE_TYPE && value == BATCH_QUEUES { REQUESTED_QUEUE_TYPE } else { key }
 }
 
+/// The key that the deletion of an attribute concerns.
+fn deleted_key<'k>(key: &'k str, current: &Attributes) -> &'k str {
+    if key == QUEUE_TYPE && current.contains_key(REQUESTED_QUEUE_TYPE) { REQUESTED_QUEUE_TYPE } else { key }
+}
+
 /// Drops the changes that `current` has already, and that would be refused as a repetition.
 pub(crate) fn drop_those_in_effect(changes: &mut Attributes, current: &Attributes) {
     changes.retain(|signed_key, value| match signed_key.split_at_checked(1) {
         Some(("+", key)) => current.get(stored_key(key, value)) != Some(value),
-        Some(("-", key)) => current.contains_key(key),
+        Some(("-", key)) => current.contains_key(deleted_key(key, current)),
         _ => true,
     });
 }
@@ -123,7 +128,7 @@ fn alter(
         } else if is_new {
             return Err(format!("only add attribute is supported while creating topic. key: {key}"));
         } else if signed_key.starts_with('-') {
-            if attributes.remove(key).is_none() {
+            if attributes.remove(deleted_key(key, &attributes)).is_none() {
                 return Err(format!("attempt to delete a nonexistent key: {key}"));
             }
             verify(key, None, is_new)?;
@@ -189,6 +194,15 @@ mod tests {
         assert_eq!(created, attributes(&[("queue.type.requested", "BatchCQ")]));
         drop_those_in_effect(&mut changes, &created);
         assert!(changes.is_empty());
+    }
+
+    #[test]
+    fn a_topic_for_batches_cannot_lose_its_queue_type() {
+        let created = alter_topic_attributes(None, &parse("+queue.type=BatchCQ").unwrap()).unwrap();
+        let mut changes = parse("-queue.type").unwrap();
+        drop_those_in_effect(&mut changes, &created);
+        let refusal = alter_topic_attributes(Some(created), &changes).unwrap_err();
+        assert_eq!(refusal, "attempt to update an unchangeable attribute. key: queue.type");
     }
 
     #[test]
