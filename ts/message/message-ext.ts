@@ -194,7 +194,8 @@ export class MessageExt {
    *
    * A body from a `MessageStore` is a view of a buffer of at most 64 KiB, which it shares with other messages, and
    * which cannot be transferred. Keeping or posting the body takes that buffer along; `Buffer.from(body)` makes a copy
-   * that does not. A larger message has a buffer of its own.
+   * that does not. A web stream of type `bytes` takes the whole buffer of a chunk away, so give it the body of
+   * {@link toObject}. A larger message has a buffer of its own.
    */
   get body(): Buffer {
     if (this.#body !== undefined) return this.#body

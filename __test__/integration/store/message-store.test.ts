@@ -250,6 +250,17 @@ describe('MessageStore', () => {
     )
   })
 
+  it('reads on after a byte stream has taken the buffer of a body', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path })
+    store.append({ topic: 'T', body: 'first' })
+    const body = () => store.get({ topic: 'T', offset: 0 }).messages[0]!.body
+    // Some versions of Node.js refuse the chunk instead.
+    const stream = new ReadableStream({ type: 'bytes', pull: controller => controller.enqueue(body()) })
+    await Promise.allSettled([stream.getReader().read()])
+    assert.equal(body().toString(), 'first')
+  })
+
   it('ends a read early whose bodies inflate to many megabytes, and the next one skips none', async () => {
     using directory = new TemporaryDirectory()
     await using store = await MessageStore.open({ directory: directory.path })
