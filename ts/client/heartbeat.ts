@@ -37,6 +37,8 @@ export interface Allocation {
   readonly strategy: string
   /** A digest of the queues that the member knows, if its strategy divides those of all topics together. */
   readonly queues?: string
+  /** The member leaves the group's retry queues to the one that the broker names. */
+  readonly yieldsRetries: boolean
 }
 
 /** The heartbeat data of one consumer group. */

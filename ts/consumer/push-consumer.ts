@@ -18,7 +18,7 @@ import { expressionOf, isByTag, parseHandler, parseTagHandlers } from './listene
 import type { OrderlyOptions } from './listener/listeners.js'
 import { Listeners } from './listener/listeners.js'
 import { requestCallsOf } from './listener/request-calls.js'
-import { popKind } from './pop/push-kind.js'
+import { ownFilterOf, popKind } from './pop/push-kind.js'
 import type { MessageSelector } from './subscription/message-selector.js'
 import type { OptionsWith, PushConsumerConfig, PushConsumerOptions } from './config/options.js'
 import { readPushConsumerOptions } from './config/options.js'
@@ -488,7 +488,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     const { hooks } = this.#membership
     const requestCalls = requestCallsOf.get(this)
     const setup = { ...listeners.start(topics), listeners, config: this.#config, hooks, gate: this.#gate, requestCalls }
-    return consumeMode === 'POP' ? popKind(setup) : pullKind(setup)
+    return consumeMode === 'POP' ? popKind(setup, ownFilterOf.get(this)) : pullKind(setup)
   }
 }
 

@@ -10,6 +10,7 @@ import { Server } from '@nestjs/microservices'
 import { type Observable, lastValueFrom } from 'rxjs'
 import { CLIENT_OPTIONS } from '../client/client-config.js'
 import { requestCallsOf } from '../consumer/listener/request-calls.js'
+import { ownFilterOf } from '../consumer/pop/push-kind.js'
 import { ConfigError, quoted, toError } from '../errors.js'
 import type { MessageExt, OrderlyOptions, PushConsumerOptions, TopicDefinition } from '../index.js'
 import { NonRetryableError, PushConsumer, createReplyMessage, getReplyToClient } from '../index.js'
@@ -62,6 +63,8 @@ const OWN_OPTIONS = {
 
 /** Skipped requests are logged at most this often. */
 const SKIP_LOG_MS = 10_000
+/** The log names at most this many patterns without a handler, since tags may be ids. */
+const MAX_LOGGED_PATTERNS = 100
 const BUNDLED =
   'the application runs its own copy of @nestjs/microservices, as a bundle does, which hides the errors of handlers ' +
   'from this transport: every failed event is retried, and its dead letter lacks the reason; keep @nestjs/* and rxjs ' +
@@ -97,6 +100,7 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
   readonly #watch = new StatusWatch()
   readonly #skipsUnhandled: boolean
   readonly #deserializer: Deserializer | undefined
+  readonly #loggedPatterns = new Set<string>()
   #topics = new Map<string, TopicRoutes>()
   #skipped = 0
   #skipLoggedAtMs = -Infinity
@@ -190,9 +194,9 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
 
   async #start(): Promise<void> {
     this.#topics = routesByTopic(this.messageHandlers)
-    // With POP a broker filters the retries too, so one whose handler is gone would be dropped.
-    const filters = this.#skipsUnhandled && this.#consumer.options.consumeMode !== 'POP'
-    for (const [topic, routes] of this.#topics) this.#consumer.subscribe(topic, filters ? routes.expression : '*')
+    for (const [topic, { expression }] of this.#topics)
+      this.#consumer.subscribe(topic, this.#skipsUnhandled ? expression : '*')
+    ownFilterOf.set(this.#consumer, { onBlindSkip: message => this.#logUnhandled(message) })
     if ([...this.#topics.values()].some(routes => routes.takesRequests)) {
       const isUnorderedRequest = (message: MessageExt): boolean =>
         isRequestMessage(message) && !this.#isOrdered(message)
@@ -263,12 +267,11 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     }
   }
 
-  #refuseEvent({ topic, tags, reconsumeTimes }: MessageExt): void {
+  #refuseEvent(message: MessageExt): void {
     // A retry is never for others: its handler has been removed since it failed.
-    if (this.#skipsUnhandled && reconsumeTimes === 0) return
-    const pattern = tags === undefined ? topic : `${topic}.${tags}`
+    if (this.#skipsUnhandled && message.reconsumeTimes === 0) return
     const other = this.#skipsUnhandled ? '' : ", or set whenUnhandled to 'skip' if it is for others"
-    throw new NonRetryableError(`there is no handler for the event ${pattern}: add one${other}`)
+    throw new NonRetryableError(`there is no handler for the event ${patternIn(message)}: add one${other}`)
   }
 
   async #refuseRequest(request: MessageExt): Promise<void> {
@@ -313,10 +316,24 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     )
   }
 
+  #logUnhandled(message: MessageExt): void {
+    const pattern = patternIn(message)
+    if (this.#loggedPatterns.has(pattern) || this.#loggedPatterns.size >= MAX_LOGGED_PATTERNS) return
+    this.#loggedPatterns.add(pattern)
+    this.logger.warn(
+      `skips every message ${pattern}, because it has no handler for them. The broker ${message.brokerName} cannot ` +
+        'leave them to other instances of this service, so deploy a new handler everywhere before its first message'
+    )
+  }
+
   #logUnanswered({ msgId, topic }: MessageExt, thrown: unknown): void {
     const { message, stack } = toError(thrown)
     this.logger.error(`answering request ${msgId} of topic ${topic}: ${message}`, stack)
   }
+}
+
+function patternIn({ topic, tags }: MessageExt): string {
+  return tags === undefined ? topic : `${topic}.${tags}`
 }
 
 function isRequestMessage(message: MessageExt): boolean {

@@ -39,10 +39,12 @@ export function moduleWith(metadata: ModuleMetadata): Type {
 // oxlint-disable-next-line typescript/no-extraneous-class -- its decorators fill it
 const emptyClass = (): Type => class {}
 
-/** Keeps the errors that NestJS logs. */
-export function errorLog(): LoggerService & { errors: string[] } {
+/** Keeps the errors and warnings that NestJS logs. */
+export function errorLog(): LoggerService & { errors: string[]; warnings: string[] } {
   const errors: string[] = []
-  return { errors, error: (error: unknown) => errors.push(String(error)), log: () => undefined, warn: () => undefined }
+  const warnings: string[] = []
+  const error = (text: unknown) => errors.push(String(text))
+  return { errors, warnings, error, warn: (text: unknown) => warnings.push(String(text)), log: () => undefined }
 }
 
 /** A microservice that is not yet listening. */
@@ -51,7 +53,7 @@ export async function createService(metadata: ModuleMetadata, options: RocketMQS
   // Without an `onError` the transport only logs, so the tests' default does not reach it.
   const strategy = new RocketMQServer({ consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', onError: allow(), ...options })
   const app = await NestFactory.createMicroservice(moduleWith(metadata), { strategy, logger, abortOnError: false })
-  return { app, strategy, errors: logger.errors, [Symbol.asyncDispose]: () => app.close() }
+  return { app, strategy, errors: logger.errors, warnings: logger.warnings, [Symbol.asyncDispose]: () => app.close() }
 }
 
 export const allOf = <T>(values: Observable<T>): Promise<T[]> => lastValueFrom(values.pipe(toArray()))

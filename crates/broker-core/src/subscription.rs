@@ -89,6 +89,15 @@ impl Subscription {
             && is_tag_type(&self.data.expression_type) == is_tag_type(&other.expression_type)
     }
 
+    /// Whether it is certain to select every message that the other one does.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        match (self.filter(), other.filter()) {
+            (None, _) => true,
+            (Some(Filter::Tags(_)), Some(Filter::Tags(_))) => self.data.tags_set.is_superset(&other.data.tags_set),
+            _ => self.has_filter_of(&other.data),
+        }
+    }
+
     /// Its filter; `None` matches all messages. An invalid expression also gives `None`, but no pull is served with it.
     pub fn filter(&self) -> Option<&Filter> {
         self.filter.as_ref().ok()?.as_ref()

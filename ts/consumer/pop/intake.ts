@@ -14,14 +14,31 @@ import type { Leases } from './leases.js'
 import type { PoppedMessages } from './popped-messages.js'
 import type { PopRetries } from './retries.js'
 
+/**
+ * A member whose pops take every tag, and which applies its filter itself. A broker filters the retries of a pop too, so
+ * one whose handler has been removed would vanish. This member's listener gets it.
+ */
+export interface OwnFilter {
+  /** The member drops this message, although its broker cannot tell whether another member wants it. */
+  onBlindSkip(message: MessageExt): void
+}
+
 /** Settles the popped messages that the application must not get: filtered, unreadable, or out of attempts. */
 export class Intake {
   readonly #member: GroupMember
   readonly #leases: Leases
   readonly #retries: PopRetries
   readonly #options: ReadingOptions
+  readonly #ownFilter: OwnFilter | undefined
 
-  constructor(member: GroupMember, leases: Leases, retries: PopRetries, options: ReadingOptions) {
+  constructor(
+    member: GroupMember,
+    leases: Leases,
+    retries: PopRetries,
+    options: ReadingOptions,
+    ownFilter?: OwnFilter
+  ) {
+    this.#ownFilter = ownFilter
     this.#member = member
     this.#leases = leases
     this.#retries = retries
@@ -36,7 +53,7 @@ export class Intake {
     retryLimit: number
   ): Promise<MessageExt[]> {
     // Brokers compare only the hashes of tags.
-    const matching = tagsSet.length === 0 ? messages : messages.filter(({ tags }) => tagsSet.includes(tags ?? ''))
+    const matching = tagsSet.length === 0 ? messages : messages.filter(message => this.#passes(message, tagsSet))
     const picked = this.#member.pick(matching, queue.userQueue)
     if (picked.length < messages.length) this.#leases.finish(messages.filter(message => !picked.includes(message)))
     const faults = await faultsOf(picked, retryLimit, this.#options, this.#member.report)
@@ -46,6 +63,16 @@ export class Intake {
     }
     queue.stats.failed += faults.size
     return picked.filter(message => !faults.has(message))
+  }
+
+  #passes(message: MessageExt, tags: readonly string[]): boolean {
+    if (tags.includes(message.tags ?? '')) return true
+    if (this.#ownFilter === undefined) return false
+    if (message.reconsumeTimes > 0) return true
+    const { routes, features } = this.#member.instance
+    const address = routes.masterAddress(message.brokerName)
+    if (address === undefined || features.latest(address)?.isOwn !== true) this.#ownFilter.onBlindSkip(message)
+    return false
   }
 
   #deadLetter(message: MessageExt, error: Error): void {

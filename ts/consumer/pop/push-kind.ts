@@ -5,11 +5,15 @@ import type { ListenerSetup } from '../listener/kinds.js'
 import { concurrentOptions } from '../listener/kinds.js'
 import { EventsAndRequests, RequestService } from '../listener/request-calls.js'
 import type { ConsumerKind } from '../member/group-member.js'
+import type { OwnFilter } from './intake.js'
 import type { PopSink } from './receiver.js'
 import { PopReceiver } from './receiver.js'
 
+/** By push consumer. It is read at the consumer's start. */
+export const ownFilterOf = new WeakMap<object, OwnFilter>()
+
 /** A push consumer in POP mode. It requests only as many messages as it has idle workers. */
-export function popKind(setup: ListenerSetup): ConsumerKind {
+export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined): ConsumerKind {
   const { config, ordering, batchMaxSize } = setup
   if (ordering !== 'none') {
     throw new ConfigError("an orderly listener needs consumeMode 'PULL'; POP mode does not preserve order")
@@ -22,6 +26,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   let receiver: PopReceiver
   const sink: PopSink = {
     renews: true,
+    ownFilter,
     demand: () => ({
       // The next message may be for any of the services.
       count: Math.min(...services.map(({ capacity }) => capacity), maxHeld - receiver.leases.heldCount),

@@ -14,8 +14,9 @@ import type { Popping, SharedQueue } from '../member/popping.js'
 import type { ReadingOptions } from '../member/deserializing.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import { endsWithin } from '../queues/in-flight.js'
+import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 import { reportGaps } from './gaps.js'
-import { Intake } from './intake.js'
+import { Intake, type OwnFilter } from './intake.js'
 import { Leases } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
 import { Ranking } from './ranking.js'
@@ -53,6 +54,7 @@ export interface Demand {
 export interface PopSink {
   /** Whether its messages stay held, and are renewed, while the application has them. */
   readonly renews: boolean
+  readonly ownFilter?: OwnFilter | undefined
   demand(): Demand
   take(messages: readonly MessageExt[], queue: HeldMessages): void
   /** Removes and returns the messages of the stale queues for which no call is waiting. */
@@ -118,7 +120,7 @@ export class PopReceiver implements Popping {
     this.#sources = new Sources(member)
     this.leases = new Leases(this.#transport, config.mqClientApiTimeout, report, this.wake)
     this.retries = new PopRetries(this.#transport, this.leases, options.retry)
-    this.#intake = new Intake(member, this.leases, this.retries, options)
+    this.#intake = new Intake(member, this.leases, this.retries, options, sink.ownFilter)
   }
 
   get queues(): SharedQueue[] {
@@ -328,10 +330,12 @@ export class PopReceiver implements Popping {
     if (maxMessages === 0) source.probes++
     if (pollMs === 0) source.sentMs.push(startMs)
     this.#reserved += reserved
+    const takesAllTags = this.#sink.ownFilter !== undefined && subscription.tagsSet.length > 0
     const pop = (): Promise<PopResponse<Checkpoint>> =>
       this.#transport.pop({
         brokerName,
-        subscription,
+        subscription: takesAllTags ? buildSubscriptionData(subscription.topic, SUB_ALL, 0) : subscription,
+        handles: takesAllTags ? subscription.subString : undefined,
         maxMessages,
         minPriority,
         invisibleTimeMs,

@@ -56,6 +56,8 @@ export interface Change {
 export interface PopRequest {
   readonly brokerName: string
   readonly subscription: SubscriptionData
+  /** The tags that have handlers, if those are fewer. Our broker leaves the others to the members that want them. */
+  readonly handles?: string | undefined
   /** With 0 the broker only validates the request and stores the initial offsets of a new group. */
   readonly maxMessages: number
   /** Of a priority topic, the broker leaves the jobs below this priority. Apache's broker ignores this. */
@@ -140,6 +142,7 @@ export class PopRequests {
       initMode: request.fromFirstOffset ? 0 : 1,
       expType: subscription.expressionType,
       exp: subscription.subString,
+      handles: request.handles,
       order: isReadInOrder(subscription.topic),
       bname: brokerName,
       // Our broker makes messages visible again if it cannot deliver them within this time.

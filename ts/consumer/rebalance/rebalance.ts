@@ -206,7 +206,8 @@ export class Rebalance {
     }
     const list = await listFor(topic)
     if (list.clientIds.length === 0) return false
-    const share = shareOf(this.#queues.get(topic) ?? [], list.clientIds)
+    const reader = topic === retryTopicOf(this.#config.consumerGroup) ? list.retryReader : undefined
+    const share = shareOf(this.#queues.get(topic) ?? [], reader === undefined ? list.clientIds : [reader])
     this.others = othersIn(list, this.#instance.clientId)
     if (this.#assignment.assign(topic, share, this.others)) this.#messageQueueChanged(topic, share)
     return true
@@ -260,7 +261,8 @@ export class Rebalance {
     this.#subscriptionWatch.check(address, listed)
     // The broker has compared only the members that it lists.
     if (clientIds.length === listed.length) this.#agreement = list.agreement
-    return { clientIds, agreement: list.agreement && (this.#agreement ?? list.agreement) }
+    const agreement = list.agreement && (this.#agreement ?? list.agreement)
+    return { clientIds, agreement, retryReader: list.retryReader }
   }
 
   /** `RebalancePushImpl.java#messageQueueChanged` */

@@ -29,9 +29,11 @@ export class Shares {
   /** What the heartbeats tell our broker, which compares it among the members. */
   announced(queuesOfAllTopics: () => readonly MessageQueue[]): Allocation {
     const strategy = String(this.#config.allocateMessageQueueStrategy.name)
-    if (!this.spansTopics) return { strategy }
+    // Another strategy may have a reason for where it puts the retry queues.
+    const yieldsRetries = this.spansTopics || strategy === allocateMessageQueueAveragely.name
+    if (!this.spansTopics) return { strategy, yieldsRetries }
     const keys = queuesOfAllTopics().map(({ key }) => key)
-    return { strategy, queues: createHash('sha256').update(keys.sort().join()).digest('base64') }
+    return { strategy, yieldsRetries, queues: createHash('sha256').update(keys.sort().join()).digest('base64') }
   }
 
   /** By the member's own strategy, and for each topic by itself. */

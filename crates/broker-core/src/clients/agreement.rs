@@ -20,7 +20,7 @@ impl Agreement {
     /// Compares what each member has announced.
     pub(super) fn of<'a>(announced: impl Iterator<Item = Option<&'a Allocation>>) -> Self {
         let Some(all) = announced.collect::<Option<Vec<_>>>() else { return Self::Nothing };
-        if all.iter().all(|each| *each == all[0]) {
+        if all.iter().all(|each| each.strategy == all[0].strategy && each.queues == all[0].queues) {
             return Self::Queues;
         }
         if all.iter().all(|each| each.strategy == all[0].strategy) { Self::Strategy } else { Self::HandOver }

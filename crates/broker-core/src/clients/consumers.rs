@@ -93,6 +93,20 @@ impl ConsumerGroupInfo {
         self.is_clustering() && self.popping.is_empty()
     }
 
+    fn yields_retries(&self, connection: u64) -> bool {
+        self.allocations.get(&connection).is_some_and(|allocation| allocation.yields_retries)
+    }
+
+    /// While filters differ, messages are deferred to the retry queues. They would go round there for as long as the
+    /// owner is a member that does not want them.
+    fn retry_reader(&self) -> Option<String> {
+        if !self.members().all(|client| self.yields_retries(client.connection.id())) {
+            return None;
+        }
+        let widest = self.filters.widest_members().into_iter().filter(|id| !self.replaced.contains(id));
+        widest.filter_map(|id| self.channels.get(&id)).map(|client| &client.client_id).min().cloned()
+    }
+
     fn is_clustering(&self) -> bool {
         self.message_model != Some(MessageModel::Broadcasting)
     }
@@ -266,6 +280,8 @@ pub struct MemberList {
     pub digest: u64,
     /// How far these members agree on dividing the queues.
     pub agreement: Agreement,
+    /// The client id of the member that is to read all retry queues, instead of the one that its strategy chooses.
+    pub retry_reader: Option<String>,
 }
 
 /// Which consumers of which group are connected.
@@ -318,6 +334,8 @@ impl ConsumerManager {
         if !without_sub {
             changed |= info.update_subscriptions(&data.subscription_data_set, client.last_update_ms);
             outdated = info.filters.set(id, &self.with_expected_versions(data), client.last_update_ms);
+            // Another member may have to read the retries now.
+            changed |= !outdated.is_empty() && info.yields_retries(id);
         }
         let rebalancing = if changed { info.take_unnotified() } else { Vec::new() };
         Change { group: data.group_name.clone(), rebalancing, outdated, replaced }
@@ -353,8 +371,7 @@ impl ConsumerManager {
         self.expected.write().extract_if(is_over).map(|(group, _)| group).collect()
     }
 
-    /// By group, the expected filters and those in which members differ, newest first. Pops need only the newest of
-    /// each topic.
+    /// By group, the expected filters and those in which members differ, newest first.
     pub(crate) fn contested_filters(&self) -> BTreeMap<String, Vec<SubscriptionData>> {
         let (groups, mut contested) = (self.groups.read(), BTreeMap::<String, Vec<SubscriptionData>>::new());
         let expected = self.expected.read();
@@ -362,9 +379,8 @@ impl ConsumerManager {
         let sharing = groups.iter().filter(|(_, info)| info.is_clustering());
         let of_members = sharing.flat_map(|(group, info)| info.filters.contested().map(move |each| (group, each)));
         for (group, filter) in of_absent.chain(of_members) {
-            let pops = groups.get(group).is_some_and(|info| info.has_popped.load(Ordering::Relaxed));
             let saved = contested.entry(group.clone()).or_default();
-            if !saved.iter().any(|each| each.topic == filter.data.topic && (pops || filter.has_filter_of(each))) {
+            if !saved.iter().any(|each| each.topic == filter.data.topic && filter.has_filter_of(each)) {
                 saved.push(SubscriptionData { sub_version: 0, ..filter.data.clone() });
             }
         }
@@ -392,12 +408,14 @@ impl ConsumerManager {
         changes
     }
 
-    /// Notes a pop, and returns the group's current filter if the pop has another.
-    pub(crate) fn popping(&self, group: &str, own: &Subscription) -> Option<Arc<Subscription>> {
+    /// Notes a pop, and returns the group's filters that differ from its own.
+    pub(crate) fn popping(&self, group: &str, own: &Subscription) -> Vec<Arc<Subscription>> {
         let (groups, expected, topic) = (self.groups.read(), self.expected.read(), &own.data.topic);
         let info = groups.get(group).inspect(|info| info.has_popped.store(true, Ordering::Relaxed));
-        let current = current_filter(info, expected.get(group), topic);
-        current.filter(|current| !current.has_filter_of(&own.data)).cloned()
+        valid_filters(info, expected.get(group), topic)
+            .filter(|other| !other.has_filter_of(&own.data))
+            .cloned()
+            .collect()
     }
 
     /// The filter that the member on a connection has on a topic, and its rivals. `posted` is the one in its request,
@@ -533,7 +551,7 @@ impl ConsumerManager {
             info.notified_once.lock().remove(&request.connection);
         }
         let (digest, listed) = info.lists.lock().list(ids, request.known);
-        Some(MemberList { listed, digest, agreement })
+        Some(MemberList { listed, digest, agreement, retry_reader: info.retry_reader() })
     }
 
     /// Connected groups that subscribe to the topic (`#queryTopicConsumeByWho`).

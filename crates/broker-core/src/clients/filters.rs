@@ -59,6 +59,26 @@ impl Filters {
         })
     }
 
+    /// While the members differ, those that want all that the others do, or else those with the current filters.
+    pub(super) fn widest_members(&self) -> Vec<u64> {
+        if self.distinct.values().all(|of| of.len() == 1) && self.have_same_topics(self.members.len()) {
+            return Vec::new();
+        }
+        let widest = self.members_with(|topic, own| self.distinct(topic).all(|other| own.covers(other)));
+        if !widest.is_empty() {
+            return widest;
+        }
+        self.members_with(|topic, own| self.current(topic).is_some_and(|current| own.has_filter_of(&current.data)))
+    }
+
+    /// The members that have such a filter on each of the group's topics.
+    fn members_with(&self, is_enough: impl Fn(&str, &Subscription) -> bool) -> Vec<u64> {
+        let has_enough = |own: &ByTopic| {
+            self.topics().all(|topic| own.get(topic).is_some_and(|own| is_enough(topic, &own.subscription)))
+        };
+        self.members.iter().filter(|(_, own)| has_enough(own)).map(|(member, _)| *member).collect()
+    }
+
     /// Counts one more member with this filter.
     fn share(&mut self, data: &SubscriptionData) -> Arc<Subscription> {
         let known = self.distinct.entry(data.topic.clone()).or_default();
@@ -159,6 +179,21 @@ mod tests {
         filters.set(2, &tags("b", 20), 102);
         assert_eq!(distinct(&filters), ["b"]);
         assert_eq!(filters.contested().count(), 0);
+    }
+
+    #[test]
+    fn the_widest_member_covers_the_others_or_else_is_the_newest() {
+        let widest = |older: &str, newer: &str| {
+            let mut filters = Filters::default();
+            filters.set(1, &tags(older, 10), 100);
+            filters.set(2, &tags(newer, 20), 100);
+            filters.widest_members()
+        };
+        assert!(widest("a", "a").is_empty());
+        assert_eq!(widest("a", "a || b"), [2]);
+        assert_eq!(widest("a || b", "a"), [1]);
+        assert_eq!(widest("*", "a || b"), [1]);
+        assert_eq!(widest("a || b || c", "a || d"), [2]);
     }
 
     #[test]

@@ -33,11 +33,11 @@ impl<'a> ReadFilter<'a> {
         let retries = may_be_shared.then_some((topic, group));
         (own.filter().is_some() || may_be_shared).then_some(Self { store, own, others, retries })
     }
+}
 
-    /// Whether a record that has passed is only for other members.
-    pub(crate) fn is_for_others_only(&self, record: &[u8]) -> bool {
-        !self.others.is_empty() && !wants(self.own, record)
-    }
+/// Whether other members want a record, and this one does not.
+pub(crate) fn is_for_others_only(own: &Subscription, others: &[Arc<Subscription>], record: &[u8]) -> bool {
+    others.iter().any(|other| wants(other, record)) && !wants(own, record)
 }
 
 /// Whether a subscription selects a record.

@@ -40,7 +40,7 @@ use crashes::CrashCounts;
 use deferred::Deferred;
 use deletion_fence::DeletionFence;
 pub(crate) use deletion_fence::Fenced;
-pub(crate) use filter::{ReadFilter, wants};
+pub(crate) use filter::{ReadFilter, is_for_others_only, wants};
 use gaps::Gaps;
 use limits::LimitLocks;
 use pop_locks::PopLocks;

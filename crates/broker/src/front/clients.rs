@@ -70,6 +70,9 @@ pub(super) fn get_consumer_list_by_group(Call { core, connection, request, out, 
     };
     succeed(request, out, |frame| {
         frame.ext_str("agreement", list.agreement.name());
+        if let Some(reader) = &list.retry_reader {
+            frame.ext_str("retryReader", reader);
+        }
         frame.ext_str("membersDigest", &list.digest.to_string());
         frame.begin_body().extend_from_slice(&body);
     })

@@ -115,6 +115,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         is_renewed: fields.renews == Some(true),
         gives_up_at: None,
         reports_gaps: fields.reports_gaps == Some(true),
+        handled: None,
     };
     let later = || -> OnPopped {
         let connection = Arc::clone(connection);

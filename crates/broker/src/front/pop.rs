@@ -104,10 +104,12 @@ fn typed(
     request: &PopMessageRequestHeader<'_>,
 ) -> Result<PopRequest, Refusal> {
     let expression = request.exp.as_deref().unwrap_or_default();
+    let handled = request.handles.as_deref().map(|tags| pop::subscription(core, &request.topic, tags, None));
     Ok(PopRequest {
         channel,
         group: (&*request.consumer_group).into(),
         subscription: pop::subscription(core, &request.topic, expression, request.exp_type.as_deref())?,
+        handled: handled.transpose()?,
         queue_id: Some(request.queue_id).filter(|queue_id| *queue_id >= 0),
         max_messages: request.max_msg_nums.try_into().unwrap_or_default(),
         min_priority: if request.poll_time > 0 { 0 } else { request.min_priority.unwrap_or_default() },

@@ -118,6 +118,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             is_renewed: false,
             gives_up_at: None,
             reports_gaps: false,
+            handled: None,
         };
         let popped = pop_batch(call, &receiver, &channel.0, pop, is_lite).await;
         if popped.as_ref().is_err_and(|status| status_is_of_role(call, status)) {

@@ -96,6 +96,8 @@ pub struct Allocation {
     pub strategy: String,
     /// A digest of the queues that it knows, if its strategy divides those of all topics together.
     pub queues: String,
+    /// It leaves the group's retry queues to the member that the broker names.
+    pub yields_retries: bool,
 }
 
 /// A producer group in a heartbeat, `ProducerData.java`.

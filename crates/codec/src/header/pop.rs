@@ -43,6 +43,8 @@ headers! {
         reports_gaps: Option<bool> = "reportsGaps",
         /// A pop that goes by priority and does not wait takes no message below this one.
         min_priority: Option<i32> = "minPriority",
+        /// The tags for which the client has handlers, if `exp` selects more than those.
+        handles: Option<Cow<'a, str>> = "handles",
     }
 
     /// Request header of POP_LITE_MESSAGE (200070), `PopLiteMessageRequestHeader.java`.

@@ -36,6 +36,8 @@ pub struct PopRequest {
     pub group: SmolStr,
     /// The topic and its filter, from the function `subscription` of the `pop` module.
     pub subscription: Arc<Subscription>,
+    /// The part of those messages that the client has handlers for. It gets the others only if no member wants them.
+    pub handled: Option<Arc<Subscription>>,
     /// `None` for all queues.
     pub queue_id: Option<i32>,
     /// From 1 to 32. A pop that does not wait may ask for 0, which only stores the first offsets of a new group.
@@ -64,6 +66,11 @@ pub struct PopRequest {
 impl PopRequest {
     pub(crate) fn topic(&self) -> &str {
         &self.subscription.data.topic
+    }
+
+    /// The filter by which it competes with other members for a message.
+    pub(super) fn wanted(&self) -> &Subscription {
+        self.handled.as_ref().unwrap_or(&self.subscription)
     }
 
     #[inline]
@@ -97,8 +104,8 @@ pub(super) struct CheckedPop {
     pub(super) queues: Vec<(usize, i32)>,
     /// It stops at retries of these topics, which are about to move ([`stranded::prioritized_topics`]).
     pub(super) prioritized: Vec<String>,
-    /// The group's current filter, if the pop has another.
-    pub(super) current_filter: Option<Arc<Subscription>>,
+    /// The filters of the members that want other messages than this pop.
+    pub(super) rivals: Vec<Arc<Subscription>>,
     pub(super) max_retries: i32,
     limits: Option<GroupLimits>,
     /// The queue of the lowest priority, if the pop goes by priority.
@@ -164,10 +171,10 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     }
     let reading = (names::pull_owner(name) == Some(group)).then(|| core.clients.consumers.reading(group)).flatten();
     let prioritized = reading.map(|reading| stranded::prioritized_topics(&core.groups, &reading)).unwrap_or_default();
-    let current_filter = core.clients.consumers.popping(group, &request.subscription);
+    let rivals = core.clients.consumers.popping(group, request.wanted());
     let limits = GroupLimits::of(&group_config.attributes);
     let max_retries = group_config.retry_max_times;
-    Ok(CheckedPop { topics, queues, prioritized, current_filter, max_retries, limits, lowest_queue, ranks_retries })
+    Ok(CheckedPop { topics, queues, prioritized, rivals, max_retries, limits, lowest_queue, ranks_retries })
 }
 
 /// The finalizer of SplitMix64.

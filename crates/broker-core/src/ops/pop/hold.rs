@@ -147,7 +147,7 @@ fn line_of(request: &PopRequest, takes_messages: bool) -> LineKey {
         queue_id: *queue_id,
         is_orderly: *orderly,
         takes_messages,
-        filter: BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.subscription.data.sub_string),
+        filter: BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.wanted().data.sub_string),
     }
 }
 
@@ -239,8 +239,8 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
             is_ready |= confirmed == i64::MAX || !hidden(offset)?;
         }
     }
-    // Nor can a pop move past a message that waits for the current filter, or to be moved.
-    let can_move = takes_messages && checked.current_filter.is_none() && checked.prioritized.is_empty();
+    // Nor can a pop move past a message that waits for another member, or to be moved.
+    let can_move = takes_messages && checked.rivals.is_empty() && checked.prioritized.is_empty();
     if is_ready && (can_move || has_messages(core, request, &mut Vec::new())?) {
         recheck.at = Some(Duration::ZERO);
     }

@@ -25,7 +25,7 @@ use crate::context::Core;
 use crate::error::store_error;
 use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
-use crate::group::{ReadFilter, attempts, skips};
+use crate::group::{ReadFilter, attempts, is_for_others_only, skips};
 use crate::lanes::blocking::check_may_read_queue;
 use crate::message::origin::Origin;
 use crate::meta::offsets::Offsets;
@@ -371,7 +371,7 @@ impl<'a> Reading<'a> {
     fn read_queue(&mut self, topic: &'a PopTopic, queue_id: i32, mut offset: i64) -> Result<i64, Refusal> {
         let Core { store, meta, waiters, .. } = self.core;
         let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
-        let read_filter = ReadFilter::of(store, (group, name), subscription, self.checked.current_filter.as_slice());
+        let read_filter = ReadFilter::of(store, (group, name), subscription, &self.checked.rivals);
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
         let (count, bytes) = (self.max_messages - first, self.max_bytes.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
@@ -426,7 +426,9 @@ impl<'a> Reading<'a> {
             if is_moving {
                 self.core.groups.mover.lock().iter().for_each(Unparker::unpark);
             }
-            if is_moving || read_filter.as_ref().is_some_and(|it| it.is_for_others_only(&self.records[at..at + size])) {
+            if is_moving
+                || is_for_others_only(self.request.wanted(), &self.checked.rivals, &self.records[at..at + size])
+            {
                 (result.next_begin_offset, result.count) = (record.queue_offset, messages.len() - first);
                 result.bytes -= self.records.len() - at;
                 self.records.truncate(at);
