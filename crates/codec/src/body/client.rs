@@ -88,9 +88,9 @@ pub struct ConsumerData {
     pub unit_mode: bool,
 }
 
-/// What a member of this package's client announces about its share of the queues. The broker only compares it.
+/// What a member of this package's client announces about its share of the queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Allocation {
     /// The name of its strategy.
     pub strategy: String,
