@@ -10,11 +10,11 @@ export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly nu
   // The larger ones cover every step, every consumer and every fault of a link.
   single: { first: [709], others: [60, 467, 488, 1106] },
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: { first: [586], others: [5, 431, 535, 746, 1090] },
+  replicated: { first: [202], others: [29, 222, 789, 843, 1369] },
   // These also cover two and three groups, and each change of a topic while a group is away.
   groups: { first: [90], others: [432] },
   // The first is short, and has masters of both kinds. Together they make the topic grow and shrink.
-  masters: { first: [661], others: [45, 284] }
+  masters: { first: [69], others: [57, 84, 870] }
 }
 
 export function describeSeeds(mode: Mode, seeds: readonly number[], concurrency: number): void {

@@ -1,103 +1,87 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   LitePullConsumer,
+  LiteTopicConsumer,
   type MessageExt,
-  Producer,
   PushConsumer,
   allocateMessageQueueBalanced
 } from '../../../ts/index.js'
 import type { World } from '../world.js'
+import { DeploymentSender } from './deployment-sender.js'
 import { clientOptions } from './options.js'
 
-export const HANDLER_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'loop', 'poll'] as const
+export const HANDLER_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'loop', 'poll', 'pop', 'lite'] as const
 export type HandlerKind = (typeof HANDLER_KINDS)[number]
 
 /** What the new version does differently. */
 export type Change = 'nothing' | 'strategy' | 'filter'
 
+type Consumer = PushConsumer | LitePullConsumer | LiteTopicConsumer
+
 /** Longer than the head start that a former owner without a claim gets. */
 const SLOW_CALL_MS = 900
-const SEND_INTERVAL_MS = 60
 /** A loop takes one message at a time, so only a few of its calls can be slow. */
-const SLOW_EVERY: Record<HandlerKind, number> = { concurrent: 2, batch: 2, orderly: 7, keyed: 7, loop: 23, poll: 23 }
+const SLOW_EVERY: Record<HandlerKind, number> = {
+  concurrent: 2,
+  batch: 2,
+  orderly: 7,
+  keyed: 7,
+  loop: 23,
+  poll: 23,
+  pop: 2,
+  lite: 2
+}
+/** A failure in a batch or a loop would repeat other messages too. */
+const FAILING_KINDS: readonly HandlerKind[] = ['concurrent', 'orderly', 'keyed', 'pop', 'lite']
+const FAIL_EVERY = 13
+const RETRY = { backoff: 1_000 }
 
-/** A service with slow handlers and default options, its topic and its sender. */
+/** A service with slow handlers that fail now and then, and otherwise default options. It has its own topic and sender. */
 export class Deployment {
-  readonly sent: { id: number; brokerName: string }[] = []
   /** By the id of a message, the members that were called with it. */
   readonly calls = new Map<number, string[]>()
-  readonly #consumers: (PushConsumer | LitePullConsumer)[] = []
-  #sending: Promise<void> | undefined
-  #isSending = false
+  readonly #consumers: Consumer[] = []
   #runningSlowCalls = 0
-  /** Whether a member that wants the new tag has started. */
-  #sendsNewTag = false
 
   private constructor(
     private readonly world: World,
     readonly kind: HandlerKind,
     readonly name: string,
-    private readonly producer: Producer
+    readonly sender: DeploymentSender
   ) {}
 
-  static async open(world: World, kind: HandlerKind): Promise<Deployment> {
-    const { admin, cluster, model, trace, wait } = world
+  static async open(world: World, wanted: HandlerKind): Promise<Deployment> {
+    const { admin, cluster, model, wait } = world
     const name = `deployed-${model.next()}`
+    const isMissing = wanted === 'lite' ? cluster.likeApache.length > 0 : wanted === 'pop' && cluster.hasOldMaster
+    const kind = isMissing ? 'concurrent' : wanted
+    const topic = { queues: 2, ...(kind === 'lite' && { attributes: { 'message.type': 'LITE' } }) }
+    const group = kind === 'lite' ? { liteParent: name, liteMode: 'wildcard' as const } : {}
     await wait.retry('creating a topic', async () => {
-      await admin.apply({ topics: { [name]: { queues: 2 } }, groups: { [name]: {} } })
+      await admin.apply({ topics: { [name]: topic }, groups: { [name]: group } })
     })
-    const options = { ...clientOptions(cluster, trace, name), producerGroup: name, sendMsgTimeout: 30_000 }
-    return new Deployment(world, kind, name, await world.start(() => new Producer(options)))
+    return new Deployment(world, kind, name, await DeploymentSender.open(world, name, kind === 'lite'))
   }
 
-  async startMember(change: Change): Promise<PushConsumer | LitePullConsumer> {
+  /** How often a message is to be handled. */
+  callsDue(id: number): number {
+    return FAILING_KINDS.includes(this.kind) && id % FAIL_EVERY === 0 ? 2 : 1
+  }
+
+  async startMember(change: Change): Promise<Consumer> {
     const { world, kind, name } = this
+    const { likeApache, brokers } = world.cluster
     // A new process has a new address, and so any place in the order of the members.
     const member = `m${(world.model.next() * 7919) % 1009}`
-    const { namesrvAddr, clientIP, instanceName, onError } = clientOptions(world.cluster, world.trace, member)
     // Apache's broker cannot tell when all members have the new strategy, and skips what an old member does not want.
-    const { apacheFronts } = world.masters
-    const isBalanced = change === 'strategy' && apacheFronts.length < world.cluster.brokers.length
-    const hasNewTag = change === 'filter' && apacheFronts.length === 0
-    const expression = hasNewTag ? 'old || new' : 'old'
-    const options = {
-      namesrvAddr,
-      clientIP,
-      instanceName,
-      onError,
-      ...(isBalanced && { allocateMessageQueueStrategy: allocateMessageQueueBalanced }),
-      consumerGroup: name,
-      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' as const
-    }
-    const handle = (...messages: MessageExt[]): Promise<void> => this.#handle(member, messages)
-    const consumer = await world.start(() => {
-      if (kind === 'loop' || kind === 'poll') {
-        const created = new LitePullConsumer(options)
-        created.subscribe(name, expression)
-        return created
-      }
-      const created = new PushConsumer({ ...options, consumeMessageBatchMaxSize: kind === 'batch' ? 3 : 1 })
-      created.subscribe(name, expression)
-      if (kind === 'batch') created.registerMessageListener(messages => handle(...messages))
-      else if (kind === 'concurrent') created.eachMessage(message => handle(message))
-      else created.eachMessage(message => handle(message), { orderly: kind === 'orderly' || 'orderingKey' })
-      return created
-    })
+    const isBalanced = change === 'strategy' && likeApache.length < brokers.length
+    const hasNewTag = change === 'filter' && likeApache.length === 0 && kind !== 'lite'
+    const consumer = await world.start(() => this.#create(member, hasNewTag ? 'old || new' : 'old', isBalanced))
     world.trace.count('deployed', `${member} of ${name}`)
     this.#consumers.push(consumer)
-    this.#sendsNewTag ||= hasNewTag
-    if (consumer instanceof LitePullConsumer) this.#read(consumer, handle)
+    this.sender.sendsNewTag ||= hasNewTag
+    if (consumer instanceof LitePullConsumer) this.#read(consumer, (...messages) => this.#handle(member, messages))
     return consumer
-  }
-
-  startSending(): void {
-    this.#isSending = true
-    this.#sending = this.#send().catch((error: unknown) => this.world.wait.fail(error))
-  }
-
-  async stopSending(): Promise<void> {
-    this.#isSending = false
-    await this.#sending
   }
 
   untilBusy(): Promise<void> {
@@ -105,20 +89,38 @@ export class Deployment {
   }
 
   async close(): Promise<void> {
-    const clients = [...this.#consumers, this.producer]
+    const clients = [...this.#consumers, this.sender.producer]
     await this.world.wait.during('a shutdown', Promise.all(clients.map(client => client.shutdown())))
   }
 
-  async #send(): Promise<void> {
-    let id = -1
-    while (this.#isSending) {
-      id++
-      const tags = this.#sendsNewTag && id % 3 === 0 ? 'new' : 'old'
-      const message = { topic: this.name, tags, body: String(id), orderingKey: `key-${id % 17}` }
-      const { messageQueue } = await this.producer.send(message)
-      this.sent.push({ id, brokerName: messageQueue.brokerName })
-      await sleep(SEND_INTERVAL_MS)
+  #create(member: string, expression: string, isBalanced: boolean): Consumer {
+    const { world, kind, name } = this
+    const { namesrvAddr, clientIP, instanceName, onError } = clientOptions(world.cluster, world.trace, member)
+    const common = { namesrvAddr, clientIP, instanceName, onError, consumerGroup: name }
+    const handle = (message: MessageExt): Promise<void> => this.#handle(member, [message])
+    if (kind === 'lite') {
+      const worker = new LiteTopicConsumer({ ...common, topic: name, retry: RETRY })
+      worker.eachMessage(handle)
+      return worker
     }
+    const options = {
+      ...common,
+      ...(isBalanced && kind !== 'pop' && { allocateMessageQueueStrategy: allocateMessageQueueBalanced }),
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' as const
+    }
+    if (kind === 'loop' || kind === 'poll') {
+      const reader = new LitePullConsumer(options)
+      reader.subscribe(name, expression)
+      return reader
+    }
+    const consumeMode = kind === 'pop' ? 'POP' : 'PULL'
+    const consumeMessageBatchMaxSize = kind === 'batch' ? 3 : 1
+    const consumer = new PushConsumer({ ...options, consumeMode, consumeMessageBatchMaxSize, retry: RETRY })
+    consumer.subscribe(name, expression)
+    if (kind === 'batch') consumer.registerMessageListener(messages => this.#handle(member, messages))
+    else if (kind === 'concurrent' || kind === 'pop') consumer.eachMessage(handle)
+    else consumer.eachMessage(handle, { orderly: kind === 'orderly' || 'orderingKey' })
+    return consumer
   }
 
   #read(consumer: LitePullConsumer, handle: (...messages: MessageExt[]) => Promise<void>): void {
@@ -142,13 +144,16 @@ export class Deployment {
 
   async #handle(member: string, messages: readonly MessageExt[]): Promise<void> {
     const ids = messages.map(({ body }) => Number(String(body)))
+    const fails = ids.some(id => !this.calls.has(id) && this.callsDue(id) > 1)
     for (const id of ids) {
       this.calls.set(id, [...(this.calls.get(id) ?? []), member])
       this.world.trace.count('consumed', `${id} of ${this.name} by ${member}`)
     }
-    if (!ids.some(id => id % SLOW_EVERY[this.kind] === 0)) return
-    this.#runningSlowCalls++
-    await sleep(SLOW_CALL_MS)
-    this.#runningSlowCalls--
+    if (ids.some(id => id % SLOW_EVERY[this.kind] === 0)) {
+      this.#runningSlowCalls++
+      await sleep(SLOW_CALL_MS)
+      this.#runningSlowCalls--
+    }
+    if (fails) throw new Error(`message ${ids.join()} fails once`)
   }
 }

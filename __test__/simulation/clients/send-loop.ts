@@ -111,10 +111,10 @@ export class SendLoop {
     // Only the order of keys is checked.
     const home = this.key?.queue.brokerName ?? ''
     for (const message of messages) {
-      message.mayBeRepeatedOn = unsure.filter(name => masters.looksLikeApache(name))
+      message.mayBeRepeatedOn = unsure.filter(name => masters.likeApache.includes(name))
       const isInDoubt = message.failure !== undefined && !message.isReportedUnstored
       // A one-way send has no number by which our broker could refuse the late send before it.
-      const isUnchecked = masters.looksLikeApache(home) || this.way === 'oneway'
+      const isUnchecked = masters.likeApache.includes(home) || this.way === 'oneway'
       message.mayBeLate = oneway.includes(message) ? unsure.includes(home) : isInDoubt && isUnchecked
     }
   }

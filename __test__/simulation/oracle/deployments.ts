@@ -1,23 +1,36 @@
-/** A deployment in which nothing fails skips nothing and repeats nothing. */
+/** A deployment or a planned stop in which nothing fails skips nothing and repeats nothing. */
 import type { Deployment } from '../clients/deployment.js'
 import type { World } from '../world.js'
 import { Violation } from './violation.js'
 
-export function deploymentDelivers({ wait }: World, { sent, calls, name }: Deployment): Promise<void> {
-  return wait.until('delivered', 0, () => {
-    const missing = sent.find(({ id }) => !calls.has(id))
-    return missing === undefined ? '' : `group ${name} lacks message ${missing.id} of ${missing.brokerName}`
+/** Waits until each message has had its calls, and the brokers have nothing more for the group. */
+export async function deploymentDelivers({ admin, wait }: World, deployment: Deployment): Promise<void> {
+  const { sender, calls, name } = deployment
+  await wait.until('delivered', 0, () => {
+    const stored = sender.sent.filter(({ id, hasFailed }) => !hasFailed || calls.has(id))
+    const missing = stored.find(({ id }) => (calls.get(id)?.length ?? 0) < deployment.callsDue(id))
+    if (missing === undefined) return ''
+    return `group ${name} lacks ${missing.kind} message ${missing.id} of ${missing.brokerName}`
+  })
+  // A job whose acknowledgement was lost comes again only when its lease has ended.
+  await wait.until('delivered', 0, async () => {
+    const { lag } = await admin.groups.lag(name)
+    return lag.isZero() ? '' : `group ${name} has a lag of ${lag.toString()}`
   })
 }
 
-export function checkNoDuplicate({ masters, trace }: World, deployment: Deployment, beganMs: number): void {
-  const { sent, calls, kind, name } = deployment
-  for (const { id, brokerName } of sent.filter(message => calls.get(message.id)!.length > 1)) {
-    const text = `${kind} group ${name} got message ${id} of ${brokerName} in ${calls.get(id)!.join(' and ')}`
-    // Apache's broker keeps only an offset, which stops at the slowest key. And there a member has only half a second
-    // to claim a queue that it has lost.
-    const isExcused = masters.looksLikeApache(brokerName) && (kind === 'keyed' || masters.stoodStillSince(beganMs))
-    if (!isExcused) throw new Violation('deployed', text)
+/** @param isExcused whether a message of this broker may have been repeated */
+export function checkNoDuplicate(
+  { trace }: World,
+  deployment: Deployment,
+  isExcused: (broker: string) => boolean
+): void {
+  const { sender, calls, kind, name } = deployment
+  for (const { id, brokerName, kind: messageKind } of sender.sent) {
+    const members = calls.get(id) ?? []
+    if (members.length <= deployment.callsDue(id)) continue
+    const text = `${kind} group ${name} got ${messageKind} message ${id} of ${brokerName} in ${members.join(' and ')}`
+    if (!isExcused(brokerName)) throw new Violation('planned', text)
     trace.count('duplicate excused', text)
   }
 }

@@ -6,7 +6,7 @@ const RULES = {
   once: 'a message is stored at most once, and so is a deduplication id within its window',
   delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
   prompt: 'every queue with messages is read within a bound after a member has died or lost its connections',
-  deployed: 'a deployment in which nothing fails repeats no message',
+  planned: 'a deployment or a planned stop in which nothing fails repeats no message',
   begun: 'a new group gets what is sent after it has subscribed',
   intact: 'what arrives was sent, and is wanted',
   observed: 'hooks and tracing see one end for each start of a send, and what a hook adds is stored',

@@ -4,6 +4,7 @@ import * as fc from 'fast-check'
 import { Deployment, HANDLER_KINDS } from '../clients/deployment.js'
 import { checkNoDuplicate, deploymentDelivers } from '../oracle/deployments.js'
 import { routesAreWhole } from '../oracle/masters.js'
+import { Violation } from '../oracle/violation.js'
 import { step } from './define.js'
 
 const PLAN = fc.record({
@@ -23,7 +24,7 @@ export const DEPLOYMENT_STEPS = {
     const began = performance.now()
     const olds = []
     for (let count = 0; count < members; count++) olds.push(await deployment.startMember('nothing'))
-    deployment.startSending()
+    deployment.sender.start()
     try {
       await deployment.untilBusy()
       for (const old of olds) {
@@ -34,10 +35,14 @@ export const DEPLOYMENT_STEPS = {
         await sleep(pauseMs)
       }
     } finally {
-      await deployment.stopSending()
+      await deployment.sender.stop()
     }
+    const failed = deployment.sender.sent.find(({ hasFailed }) => hasFailed)
+    if (failed) throw new Violation('planned', `the send of ${failed.kind} message ${failed.id} has failed`)
     await deploymentDelivers(world, deployment)
     await deployment.close()
-    checkNoDuplicate(world, deployment, began)
+    // On Apache's broker a member has only half a second to claim a queue that it has lost.
+    const { masters } = world
+    checkNoDuplicate(world, deployment, broker => masters.likeApache.includes(broker) && masters.stoodStillSince(began))
   })
 }

@@ -18,6 +18,7 @@ import { MASTERS_STEPS } from './masters.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { PEER_STEPS } from './peers.js'
+import { STOP_OF_MASTERS, STOP_OF_REPLICAS } from './planned-stops.js'
 import { POP_STEPS } from './pop.js'
 import { RETENTION_STEPS } from './retention.js'
 import { SEND_STEPS } from './sends.js'
@@ -57,10 +58,11 @@ export const STEPS = {
     hangNameServer,
     dropConnections,
     ...FORWARDING_STEPS,
-    ...FAILOVER_STEPS
+    ...FAILOVER_STEPS,
+    plannedStop: STOP_OF_REPLICAS
   },
   groups: { ...SEND_STEPS, join, leave, settle, deleteTopic, ...SEVERAL_GROUPS_STEPS },
-  masters: { ...MASTERS_STEPS, ...DEPLOYMENT_STEPS }
+  masters: { ...MASTERS_STEPS, ...DEPLOYMENT_STEPS, plannedStop: STOP_OF_MASTERS }
 } satisfies Record<Mode, object>
 
 type StepOf<Table> = {

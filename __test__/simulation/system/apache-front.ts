@@ -14,7 +14,8 @@ const FEATURE_FIELDS = [
   'keepsClaims',
   'maxRetryDelayMs',
   'agreement',
-  'membersDigest'
+  'membersDigest',
+  'retryReader'
 ]
 /** Apache's broker ignores these. With them, ours would check the order of sends and recognize their retries. */
 const SEND_FIELDS = ['series', 'producerId', 'retryAge', 'timeout']

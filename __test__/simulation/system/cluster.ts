@@ -45,6 +45,16 @@ export abstract class Cluster {
     await Promise.all(this.machines.map(machine => this.startBroker(machine)))
   }
 
+  /** The names of the brokers that look like Apache's to the clients. */
+  get likeApache(): readonly string[] {
+    return []
+  }
+
+  /** The second of those looks like 4.8.0, which has neither timers nor POP. */
+  get hasOldMaster(): boolean {
+    return this.likeApache.length > 1
+  }
+
   protected abstract startNameServers(): Promise<void>
 
   abstract startBroker(machine: Machine): Promise<void>

@@ -64,8 +64,8 @@ export class PlainMasters extends Cluster {
     }
   }
 
-  looksLikeApache(brokerName: string): boolean {
-    return this.apacheFronts.some(({ name }) => name === brokerName)
+  override get likeApache(): readonly string[] {
+    return this.apacheFronts.map(({ name }) => name)
   }
 
   /** Whether load has stopped this process or a master's, which clients cannot tell from a hang. */
