@@ -25,6 +25,8 @@ pub(crate) const METRICS_PORT: u16 = 5_557;
 pub(crate) const NAME_SERVER_PORT: u16 = 9_876;
 /// The first byte of each message that opens a tunnel.
 const TUNNEL_MARK: u8 = 0xF7;
+/// Of real clients. It outlasts the time for which a hand-over holds requests.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a healthy cluster may take for anything.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -304,8 +306,10 @@ impl Client {
                 connection.compress()?;
             }
             let connection = self.connection.insert(connection);
-            // An impatient client gets more requests to a master that is cut off.
-            if self.only.is_none() && !random::one_in(3) {
+            if self.plan.has_only_planned_stops {
+                connection.timeout = DEFAULT_TIMEOUT;
+            } else if self.only.is_none() && !random::one_in(3) {
+                // An impatient client gets more requests to a master that is cut off.
                 connection.timeout = random::millis(80..400);
             }
         }

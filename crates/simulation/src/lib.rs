@@ -1,8 +1,9 @@
 //! The deterministic simulation. It replaces functions of the C library, so no other program may link it.
 //!
 //! `kernel` stands in for the operating system. A `random_run` starts a `cluster`, lets `faults` disturb it, and has
-//! the `workloads` check what their clients were promised. Some seeds choose a larger `layout`, and run its
-//! `operations` instead. The `scenarios` stage one known fault each. `runner` gives each seed a process.
+//! the `workloads` check what their clients were promised. Some seeds have only `planned` stops. Some
+//! choose a larger `layout`, and run its `operations` instead. The `scenarios` stage one known fault each.
+//! `runner` gives each seed a process.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a panic is how a run fails")]
@@ -27,6 +28,7 @@ mod node;
 mod operations;
 mod outside;
 mod plan;
+mod planned;
 mod process;
 mod random_run;
 mod rolling;

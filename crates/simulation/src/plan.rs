@@ -38,6 +38,8 @@ pub(crate) struct Plan {
     pub(crate) timer_precision_ms: i64,
     /// All brokers but the standbys have outside addresses, and half of the lookups ask for those.
     pub(crate) has_outside: bool,
+    /// No fault strikes and clients wait for their responses, so nothing may be stored or delivered twice.
+    pub(crate) has_only_planned_stops: bool,
 }
 
 impl Plan {
@@ -57,6 +59,7 @@ impl Plan {
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),
             has_outside: false,
+            has_only_planned_stops: false,
         }
     }
 
@@ -65,6 +68,18 @@ impl Plan {
         Self {
             layout: Layout::choose(),
             nodes: NODES_PER_SET,
+            expires: false,
+            is_flooded: false,
+            has_small_disk: false,
+            ..Self::choose()
+        }
+    }
+
+    /// Nothing expires in such a run, because that takes a leap of time which outlasts every lease.
+    pub(crate) fn choose_with_planned_stops() -> Self {
+        Self {
+            nodes: pick(&[1, NODES_PER_SET, NODES_PER_SET]),
+            has_only_planned_stops: true,
             expires: false,
             is_flooded: false,
             has_small_disk: false,
@@ -87,6 +102,7 @@ impl Plan {
             save_ms: 5_000,
             timer_precision_ms: 1_000,
             has_outside: false,
+            has_only_planned_stops: false,
         }
     }
 
@@ -113,6 +129,6 @@ impl Plan {
 
     /// A single broker serves a message before it is flushed. Without `sync_flush`, its power cuts spare the log.
     pub(crate) fn may_lose_what_was_read(self) -> bool {
-        !self.is_cluster() && self.sync_flush
+        !self.is_cluster() && self.sync_flush && !self.has_only_planned_stops
     }
 }

@@ -14,6 +14,7 @@ use crate::node::Node;
 use crate::operations;
 use crate::outside;
 use crate::plan::Plan;
+use crate::planned;
 use crate::serving;
 use crate::workloads::{FLOOD, SIZES, WORKLOADS, Workload};
 
@@ -24,9 +25,19 @@ pub(crate) fn has_layout(seed: u64) -> bool {
     seed.is_multiple_of(16)
 }
 
+pub(crate) fn has_only_planned_stops(seed: u64) -> bool {
+    seed % 4 == 2
+}
+
 /// With `fault`, no other kind strikes, and the layout is plain unless that fault suits the others.
 pub(crate) fn run(seed: u64, fault: Option<&str>) {
-    let mut plan = if has_layout(seed) { Plan::choose_with_layout() } else { Plan::choose() };
+    let mut plan = if has_layout(seed) {
+        Plan::choose_with_layout()
+    } else if has_only_planned_stops(seed) && fault.is_none() {
+        Plan::choose_with_planned_stops()
+    } else {
+        Plan::choose()
+    };
     while suitable(plan, fault).is_empty() {
         plan = Plan::choose();
     }
@@ -34,18 +45,27 @@ pub(crate) fn run(seed: u64, fault: Option<&str>) {
     plan.has_tunnels = seed % 3 == 1;
     plan.compresses = seed % 5 < 2;
     trace!("{plan:?}");
-    if plan.is_plain() { run_workloads(plan, fault) } else { operations::run(plan, fault) }
+    if !plan.is_plain() {
+        return operations::run(plan, fault);
+    }
+    let sure = random::pick(&WORKLOADS).0;
+    // Any other workload could become the largest topic of a full disk.
+    let is_chosen = |name: &str| if plan.has_small_disk { name == SIZES.0 } else { name == sure || random::one_in(2) };
+    if plan.has_only_planned_stops {
+        run_workloads(plan, is_chosen, planned::disturb);
+    } else {
+        run_workloads(plan, is_chosen, |cluster| disturb(cluster, fault));
+    }
 }
 
-fn run_workloads(plan: Plan, fault: Option<&str>) {
+/// Runs the chosen workloads while `disturb` does, and then checks them.
+pub(crate) fn run_workloads(plan: Plan, is_chosen: impl Fn(&str) -> bool, disturb: impl FnOnce(&mut Cluster)) {
     let mut cluster = Cluster::new(plan);
     let client_of = |master: Host| Client::new(plan, Some(address(master, BROKER_PORT)));
     let mut client = client_of(cluster.settle());
     until(|| serving::set_up(&mut client));
 
-    let (sure, (finished, results)) = (random::pick(&WORKLOADS).0, mpsc::channel());
-    // Any other workload could become the largest topic of a full disk.
-    let is_chosen = |name: &str| if plan.has_small_disk { name == SIZES.0 } else { name == sure || random::one_in(2) };
+    let (finished, results) = mpsc::channel();
     let chosen = WORKLOADS.into_iter().filter(|(name, _)| is_chosen(name));
     for (name, set_up) in chosen.chain(plan.is_flooded.then_some(FLOOD)) {
         trace!("WORKLOAD {name}");
@@ -53,7 +73,7 @@ fn run_workloads(plan: Plan, fault: Option<&str>) {
         kernel::spawn(CLIENT_HOST, name, move || finished.send(work(plan, workload)).unwrap());
     }
     drop(finished);
-    disturb(&mut cluster, fault);
+    disturb(&mut cluster);
     IS_OVER.store(true, Ordering::Relaxed);
     let mut workloads: Vec<_> = results.into_iter().collect();
 
@@ -84,7 +104,8 @@ fn run_workloads(plan: Plan, fault: Option<&str>) {
         cluster.node(1).stop();
         check(&mut cluster);
     }
-    let restored = random::one_in(3).then(|| until(|| restored_copy(cluster.master()?)));
+    let is_restored = !plan.has_only_planned_stops && random::one_in(3);
+    let restored = is_restored.then(|| until(|| restored_copy(cluster.master()?)));
     cluster.nodes.iter().for_each(Node::stop);
     cluster.nodes.iter().for_each(Node::verify);
     if let Some(disk) = restored {

@@ -17,6 +17,7 @@ const USAGE: &str = "Usage: npm run simulate -- [options]
   --fault NAME     strike only with this fault, such as 'slow CPUs'
   --scenario NAME  follow this script, of which a seed decides only the timing
   --layouts        only the seeds with users, replica groups, additional node sets and a second site
+  --planned        only the seeds with planned stops, which may repeat nothing
   --jobs N         seeds that run at once (default: one for each core)";
 const PROGRESS: Duration = Duration::from_secs(30);
 /// A run that spins without a system call ends after this much CPU time. The longest runs need a few minutes on a slow machine.
@@ -84,7 +85,8 @@ fn take_name(words: &mut Vec<String>, option: &str, names: &[&'static str]) -> R
 pub fn main() -> ExitCode {
     let mut words: Vec<_> = std::env::args().skip(1).collect();
     let only_layouts = words.iter().any(|word| word == "--layouts");
-    words.retain(|word| word != "--layouts");
+    let only_planned = words.iter().any(|word| word == "--planned");
+    words.retain(|word| word != "--layouts" && word != "--planned");
     let mode = match Mode::take(&mut words) {
         Ok(mode) => mode,
         Err(mistake) => {
@@ -115,7 +117,12 @@ pub fn main() -> ExitCode {
         kernel::boot(seed, move || mode.run(seed));
     }
     let first = option("--from", fastrand::u64(1..1_000_000_000));
-    let wanted = (first..=u32::MAX.into()).filter(|seed| !only_layouts || random_run::has_layout(*seed));
+    let is_wanted = |seed: &u64| {
+        !(only_layouts || only_planned)
+            || only_layouts && random_run::has_layout(*seed)
+            || only_planned && random_run::has_only_planned_stops(*seed)
+    };
+    let wanted = (first..=u32::MAX.into()).filter(is_wanted);
     let seeds = Mutex::new(wanted.take(option("--runs", u64::MAX) as usize));
     let (began, time) = (Instant::now(), Duration::from_secs(60 * option("--minutes", 30)));
     let (next, tally) = (|| seeds.lock().next().filter(|_| began.elapsed() < time), Mutex::new(Tally::default()));

@@ -89,6 +89,35 @@ mod scenario {
         run("missed-deletion");
     }
 
+    mod planned_stops {
+        use super::run;
+
+        #[test]
+        fn a_clean_restart_of_a_single_broker_repeats_nothing() {
+            run("planned-stops-of-broker");
+        }
+
+        #[test]
+        fn no_planned_stop_of_a_master_repeats_anything() {
+            run("planned-stops-of-cluster");
+        }
+
+        #[test]
+        fn a_master_pauses_its_services_for_a_hand_over_and_goes_on_if_that_is_called_off() {
+            run("called-off-hand-over");
+        }
+
+        #[test]
+        fn a_delayed_message_that_was_sent_twice_is_delivered_twice_across_a_change_of_master() {
+            run("delayed-twins");
+        }
+
+        #[test]
+        fn the_successor_of_a_crashed_master_finds_the_delayed_messages_that_were_delivered() {
+            run("crash-after-delivery");
+        }
+    }
+
     mod clocks {
         use super::run;
 

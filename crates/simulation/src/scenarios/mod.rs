@@ -8,6 +8,7 @@ mod identities;
 mod lost_response;
 mod missed_deletion;
 mod paused_majority;
+mod planned_stops;
 mod read_only_routes;
 mod restored_sets;
 mod retention;
@@ -31,6 +32,11 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("staggered-pauses", staggered_pauses::run),
     ("unlisted-neighbor", unlisted_neighbor::run),
     ("waiting-tenants", waiting_tenants::run),
+    ("planned-stops-of-broker", planned_stops::of_broker),
+    ("planned-stops-of-cluster", planned_stops::of_cluster),
+    ("called-off-hand-over", planned_stops::called_off),
+    ("delayed-twins", planned_stops::twins),
+    ("crash-after-delivery", planned_stops::crash_after_delivery),
     ("drifted-clocks", clocks::drifted),
     ("drain-with-drifted-clocks", clocks::drain_with_drifted),
     ("disputed-clocks", clocks::disputed),

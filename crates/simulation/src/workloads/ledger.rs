@@ -27,6 +27,7 @@ pub(super) enum Fate {
 #[derive(Default)]
 pub(super) struct Promise {
     pub(super) fate: Fate,
+    /// After a crash. No planned stop repeats it.
     pub(super) may_repeat: bool,
     pub(super) not_before_ms: i64,
     /// Where it was read, and [`TAKEOVERS`] when it was sent: without one since, nothing may repeat.
@@ -131,7 +132,8 @@ impl Ledger {
         for (name, offset) in names.iter().zip(offset..) {
             let Promise { fate, not_before_ms, takeovers, ref mut place, .. } = *self.promise(name);
             let has_moved = *place.get_or_insert((queue, offset)) != (queue, offset);
-            assert!(!has_moved || takeovers < TAKEOVERS.load(Ordering::Relaxed), "{name} is delivered twice");
+            let may_have_crashed = !client.plan.has_only_planned_stops && takeovers < TAKEOVERS.load(Ordering::Relaxed);
+            assert!(!has_moved || may_have_crashed, "{name} is delivered twice");
             let early_ms = not_before_ms - kernel::now_ms() - MAX_CLOCK_ERROR.as_millis() as i64;
             assert!(fate != Fate::Forbidden, "{name} must not be delivered");
             assert!(early_ms <= 0, "{name} is delivered {early_ms} ms early");

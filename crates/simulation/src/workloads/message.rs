@@ -22,6 +22,7 @@ pub(crate) fn name_of(record: &MessageRecord<'_>) -> String {
     String::from_utf8_lossy(record.body).trim_end().to_owned()
 }
 
+#[derive(Clone)]
 pub(crate) struct Message {
     pub(crate) name: String,
     pub(super) queue: usize,

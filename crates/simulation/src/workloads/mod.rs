@@ -6,6 +6,7 @@ mod hoarding;
 pub(crate) mod ledger;
 pub(crate) mod lite;
 pub(crate) mod message;
+mod offsets;
 mod pop;
 pub(crate) mod quotas;
 mod schedules;
@@ -29,11 +30,12 @@ pub(crate) trait Workload: Send {
 
 type SetUp = fn(&mut Client) -> Attempt<Box<dyn Workload>>;
 
-pub(crate) const WORKLOADS: [(&str, SetUp); 10] = [
+pub(crate) const WORKLOADS: [(&str, SetUp); 11] = [
     ("sends", sends::set_up),
     ("waiting", waiting::set_up),
     ("transactions", transactions::set_up),
     ("pop", pop::set_up),
+    ("offsets", offsets::set_up),
     ("quotas", quotas::set_up),
     SIZES,
     ("lite", lite::set_up),

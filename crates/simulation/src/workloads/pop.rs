@@ -26,17 +26,49 @@ struct Pop {
     is_orderly: bool,
     /// An ack was sent for these.
     done: BTreeSet<String>,
-    /// When a message may return at the earliest. Only its first delivery promises that, because a crash can repeat a redelivery.
+    /// When a message may return at the earliest. Among faults only its first delivery promises that, because a crash
+    /// can repeat a redelivery, and loses the batches of orderly pops.
     invisible_until_ms: BTreeMap<String, i64>,
     /// For each queue, the offset after the last one that was delivered.
     next_offsets: [i64; 2],
+    running: Vec<Lease>,
+}
+
+/// A popped message.
+#[derive(Clone)]
+struct Lease {
+    name: String,
+    handle: String,
+    queue_id: i32,
+    offset: i64,
+    until_ms: i64,
+}
+
+impl Lease {
+    fn of(response: &Frame, record: &MessageRecord<'_>, until_ms: i64) -> Self {
+        let (name, handle) = (name_of(record), handle_of(response, record));
+        Self { name, handle, queue_id: record.queue_id, offset: record.queue_offset, until_ms }
+    }
+
+    fn request(&self, client: &mut Client, code: i32) -> Attempt {
+        let is_retry = self.handle.split(' ').nth(4) != Some("0");
+        let fields: &Fields<'_> = &[
+            ("consumerGroup", &GROUP),
+            ("topic", &if is_retry { format!("%RETRY%{GROUP}_{TOPIC}") } else { TOPIC.into() }),
+            ("queueId", &self.queue_id),
+            ("offset", &self.offset),
+            ("extraInfo", &self.handle),
+            ("invisibleTime", &500),
+        ];
+        client.call(code, fields, &[]).map(drop)
+    }
 }
 
 pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
     create_topic(client, TOPIC, 2, "")?;
     create_group(client)?;
-    let (ledger, (done, invisible_until_ms, next_offsets)) = (Ledger::new(TOPIC, 2), Default::default());
-    Ok(Box::new(Pop { ledger, is_orderly: random::one_in(4), done, invisible_until_ms, next_offsets }))
+    let (ledger, (done, invisible_until_ms, next_offsets, running)) = (Ledger::new(TOPIC, 2), Default::default());
+    Ok(Box::new(Pop { ledger, is_orderly: random::one_in(4), done, invisible_until_ms, next_offsets, running }))
 }
 
 fn create_group(client: &mut Client) -> Attempt {
@@ -60,41 +92,49 @@ impl Pop {
         let records = response.records();
         let lease_ms = if TIME_MAY_JUMP.load(Ordering::Relaxed) { 0 } else { invisible_ms };
         let until_ms = began_ms + lease_ms - MAX_CLOCK_ERROR.as_millis() as i64;
-        records.iter().for_each(|record| self.note_delivery(record, until_ms));
-        for record in &records {
-            let (name, handle) = (name_of(record), handle_of(&response, record));
-            let fields: &Fields<'_> = &[
-                ("consumerGroup", &GROUP),
-                (
-                    "topic",
-                    &if handle.split(' ').nth(4) == Some("0") {
-                        TOPIC.into()
-                    } else {
-                        format!("%RETRY%{GROUP}_{TOPIC}")
-                    },
-                ),
-                ("queueId", &record.queue_id),
-                ("offset", &record.queue_offset),
-                ("extraInfo", &handle),
-                ("invisibleTime", &500),
-            ];
+        let is_planned = client.plan.has_only_planned_stops;
+        records.iter().for_each(|record| self.note_delivery(record, until_ms, is_planned));
+        let leases: Vec<_> = records.iter().map(|record| Lease::of(&response, record, until_ms)).collect();
+        for (index, lease) in leases.iter().enumerate() {
             if is_diligent || !random::one_in(3) {
-                self.done.insert(name.clone());
-                client.call(ACK_MESSAGE, fields, &[])?;
-                trace!("has acknowledged {name}");
-                if kernel::now_ms() < until_ms {
-                    self.invisible_until_ms.entry(name).and_modify(|until_ms| *until_ms = i64::MAX);
+                self.ack(client, lease)?;
+                continue;
+            }
+            if self.is_orderly {
+                // The rest of its queue's batch returns with it.
+                for later in leases[index + 1..].iter().filter(|later| later.queue_id == lease.queue_id) {
+                    self.invisible_until_ms.remove(&later.name);
                 }
-            } else if random::one_in(2) {
-                trace!("returns {name}");
-                self.invisible_until_ms.remove(&name);
-                client.call(CHANGE_MESSAGE_INVISIBLETIME, fields, &[])?;
+            }
+            if random::one_in(2) {
+                trace!("returns {}", lease.name);
+                self.invisible_until_ms.remove(&lease.name);
+                lease.request(client, CHANGE_MESSAGE_INVISIBLETIME)?;
+            } else if !self.is_orderly && random::one_in(2) {
+                self.running.push(lease.clone());
             }
         }
         Ok(())
     }
 
-    fn note_delivery(&mut self, record: &MessageRecord<'_>, until_ms: i64) {
+    fn ack(&mut self, client: &mut Client, lease: &Lease) -> Attempt {
+        self.done.insert(lease.name.clone());
+        lease.request(client, ACK_MESSAGE)?;
+        trace!("has acknowledged {}", lease.name);
+        if kernel::now_ms() < lease.until_ms {
+            self.invisible_until_ms.entry(lease.name.clone()).and_modify(|until_ms| *until_ms = i64::MAX);
+        }
+        Ok(())
+    }
+
+    /// Repeats the ack of a long job until its lease ends, so the ack may go to another master than the pop did.
+    fn finish_job(&mut self, client: &mut Client) -> Attempt {
+        self.running.retain(|lease| kernel::now_ms() < lease.until_ms);
+        let Some(lease) = self.running.pop() else { return Ok(()) };
+        self.ack(client, &lease).inspect_err(|_| self.running.push(lease))
+    }
+
+    fn note_delivery(&mut self, record: &MessageRecord<'_>, until_ms: i64, is_planned: bool) {
         let (name, offset) = (name_of(record), record.queue_offset);
         trace!("gets {name} at {}/{offset}, after {} attempts", record.queue_id, record.reconsume_times);
         self.ledger.promise(&name);
@@ -105,7 +145,8 @@ impl Pop {
             let next = &mut self.next_offsets[record.queue_id as usize];
             assert!(offset <= *next, "{name} overtakes offset {next}");
             *next = (offset + 1).max(*next);
-        } else if properties::get(&record.properties, name::POP_CK).is_none() {
+        }
+        if is_planned || !self.is_orderly && properties::get(&record.properties, name::POP_CK).is_none() {
             self.invisible_until_ms.insert(name, until_ms);
         }
     }
@@ -130,6 +171,9 @@ impl Workload for Pop {
             trace!("deletes its group");
             client.call(DELETE_SUBSCRIPTIONGROUP, &[("groupName", &GROUP)], &[])?;
             return create_group(client);
+        }
+        if !self.running.is_empty() && random::one_in(3) {
+            return self.finish_job(client);
         }
         if random::one_in(2) {
             return self.pop(client, false);
