@@ -20,6 +20,7 @@ use crate::meta::Meta;
 use crate::meta::advertised::Advertised;
 use crate::pipeline::writer::Writer;
 use crate::services::ledger::Ledger;
+use crate::services::pause::Rounds;
 use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
@@ -56,6 +57,8 @@ pub struct Core {
     pub(crate) throttle: Arc<Throttle>,
     /// Set when the shutdown begins.
     pub(crate) stopping: AtomicBool,
+    /// Those of the services of its role.
+    pub(crate) rounds: Arc<Rounds>,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
     pub(crate) ledger: Ledger,

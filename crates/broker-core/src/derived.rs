@@ -45,6 +45,10 @@ pub(crate) trait DerivedState {
         Ok(())
     }
 
+    /// On a master that stops on purpose, while its services are paused: appends what it has only in memory, unless
+    /// [`share`](Self::share) has that. It has no default, so that a new state cannot overlook it.
+    fn pass_on(&self, writer: &Writer) -> Attempt;
+
     /// On a master: adds what its records do not show.
     fn share(&self, _: &Writer, _: &mut Progress) {}
 

@@ -334,6 +334,8 @@ impl Broker {
     pub async fn hand_over(&self, id: i64) -> Result<(), BrokerError> {
         let controller = self.replication.lock().as_ref().and_then(|it| it.controller.clone());
         let controller = controller.ok_or_else(|| BrokerError::Replication("there is no controller".to_owned()))?;
+        // Apache's controller does not announce the election. It is safe even if this takes too long.
+        self.front.master.yield_role(self.runtime.core()).await;
         controller.hand_over(id).await.map_err(|cause| BrokerError::Replication(with_causes(&*cause)))
     }
 

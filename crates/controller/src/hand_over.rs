@@ -1,8 +1,9 @@
 //! What precedes the replacement of a master that is alive.
 
+use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use rocketmq_codec::header::Impairment;
 use rocketmq_codec::request_code::PREPARE_HAND_OVER;
 
@@ -12,20 +13,30 @@ use crate::state::Group;
 
 /// Replicas hold requests for 2 s, which has to cover the election too.
 const TIMEOUT: Duration = Duration::from_millis(750);
+/// How long the master is left alone while the slaves finish the requests that they have forwarded.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 impl Node {
-    /// Lets the replicas hold new requests and finish those in flight, so that none fails. Only a courtesy: Apache's
-    /// brokers refuse it, and the election is safe without it.
+    /// Lets the replicas hold new requests and finish those in flight, so that none fails, and the master pass on what
+    /// it knows, so that nothing repeats. Apache's brokers refuse it, and the election loses nothing without it.
     pub(crate) async fn prepare_hand_over(&self, broker_name: &str, group: &Group) {
         let is_fit = |id: &i64| {
             let status = self.liveness().status(broker_name, *id);
             let can_serve = |impairment| matches!(impairment, None | Some(Impairment::WrongClock));
             matches!(status, Status::Alive(report) if can_serve(report.impairment) && report.is_responsive)
         };
-        if group.master.as_ref().is_some_and(is_fit) {
-            let (client, fit) = (&self.consensus.peers.client, group.replicas.iter().filter(|(id, _)| is_fit(id)));
-            join_all(fit.map(|(_, replica)| client.invoke(&replica.address, PREPARE_HAND_OVER, &(), &[], TIMEOUT)))
-                .await;
+        let Some(master) = group.master.filter(is_fit) else { return };
+        let master_address = group.master_address().unwrap_or_default();
+        let prepare = |address| self.consensus.peers.client.invoke(address, PREPARE_HAND_OVER, &(), &[], TIMEOUT);
+        // The slaves begin, so that the progress which the master passes on has the commits that they have forwarded.
+        let slaves = group.replicas.iter().filter(|(id, _)| **id != master && is_fit(id));
+        let mut slaves = pin!(join_all(slaves.map(|(_, replica)| prepare(replica.address.as_str()))));
+        let are_slaves_late = tokio::time::timeout(HEAD_START, &mut slaves).await.is_err();
+        let master = prepare(master_address.as_str());
+        if are_slaves_late {
+            let _ = join(slaves, master).await;
+        } else {
+            let _ = master.await;
         }
     }
 }

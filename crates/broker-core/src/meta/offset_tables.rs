@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash32;
 
+use super::finished::Finished;
 use super::generation::Generation;
 
 /// Values by `topic@group` and queue id.
@@ -21,11 +22,12 @@ fn bucket_of(key: &str) -> u32 {
     XxHash32::oneshot(0, key.as_bytes()) % 256
 }
 
-/// The offsets and generations of the keys that hash to one number.
+/// The offsets, generations and finished messages of the keys that hash to one number.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Bucket {
     pub(super) committed: ByKey,
     pub(super) generations: ByKey<Generation>,
+    pub(super) finished: ByKey<Finished>,
     digest: OnceLock<u64>,
 }
 
@@ -35,6 +37,7 @@ impl Bucket {
             let mut hasher = DefaultHasher::new();
             self.committed.iter().for_each(|entry| entry.hash(&mut hasher));
             self.generations.iter().for_each(|entry| entry.hash(&mut hasher));
+            self.finished.iter().for_each(|entry| entry.hash(&mut hasher));
             hasher.finish()
         })
     }
@@ -45,7 +48,7 @@ impl Bucket {
 pub(super) struct Buckets(BTreeMap<u32, Arc<Bucket>>);
 
 impl Buckets {
-    pub(super) fn new(committed: ByKey, generations: ByKey<Generation>) -> Self {
+    pub(super) fn new(committed: ByKey, generations: ByKey<Generation>, finished: ByKey<Finished>) -> Self {
         let mut buckets = BTreeMap::<_, Bucket>::new();
         // Neither name can contain the separator, so a key without it is invalid.
         for (key, offsets) in committed.into_iter().filter(|(key, _)| key.contains('@')) {
@@ -53,6 +56,9 @@ impl Buckets {
         }
         for (key, generations) in generations.into_iter().filter(|(key, _)| key.contains('@')) {
             buckets.entry(bucket_of(&key)).or_default().generations.insert(key, generations);
+        }
+        for (key, finished) in finished.into_iter().filter(|(key, _)| key.contains('@')) {
+            buckets.entry(bucket_of(&key)).or_default().finished.insert(key, finished);
         }
         Self(buckets.into_iter().map(|(number, bucket)| (number, Arc::new(bucket))).collect())
     }
@@ -63,13 +69,15 @@ impl Buckets {
         key: &str,
         committed: Option<&BTreeMap<i32, i64>>,
         generations: Option<&BTreeMap<i32, Generation>>,
+        finished: Option<&BTreeMap<i32, Finished>>,
     ) {
         let number = bucket_of(key);
         let bucket = Arc::make_mut(self.0.entry(number).or_default());
         bucket.digest.take();
         put_queues(&mut bucket.committed, key, committed);
         put_queues(&mut bucket.generations, key, generations);
-        if bucket.committed.is_empty() && bucket.generations.is_empty() {
+        put_queues(&mut bucket.finished, key, finished);
+        if bucket.committed.is_empty() && bucket.generations.is_empty() && bucket.finished.is_empty() {
             self.0.remove(&number);
         }
     }
@@ -78,7 +86,10 @@ impl Buckets {
     /// collision cannot keep a wrong offset.
     pub(super) fn differing_from<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Bucket> {
         let is_same = |own: &Arc<Bucket>, other: &Arc<Bucket>| {
-            Arc::ptr_eq(own, other) || (own.committed == other.committed && own.generations == other.generations)
+            Arc::ptr_eq(own, other)
+                || (own.committed == other.committed
+                    && own.generations == other.generations
+                    && own.finished == other.finished)
         };
         let differing =
             self.0.iter().filter(move |(number, own)| !other.0.get(number).is_some_and(|other| is_same(own, other)));
@@ -122,25 +133,28 @@ pub(super) struct Flat {
     /// Of the queues that a member has taken.
     #[serde(default)]
     pub(super) generations: ByKey<Generation>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) finished: ByKey<Finished>,
 }
 
 impl From<Flat> for OffsetTables {
-    fn from(Flat { position, committed, resets, generations }: Flat) -> Self {
-        Self { position, resets, buckets: Buckets::new(committed, generations) }
+    fn from(Flat { position, committed, resets, generations, finished }: Flat) -> Self {
+        Self { position, resets, buckets: Buckets::new(committed, generations, finished) }
     }
 }
 
 impl From<OffsetTables> for Flat {
     fn from(OffsetTables { position, resets, buckets }: OffsetTables) -> Self {
         let generations = buckets.flatten(|bucket| &bucket.generations);
-        Self { position, committed: buckets.flatten(|bucket| &bucket.committed), resets, generations }
+        let finished = buckets.flatten(|bucket| &bucket.finished);
+        Self { position, committed: buckets.flatten(|bucket| &bucket.committed), resets, generations, finished }
     }
 }
 
 impl OffsetTables {
     /// The offsets of Apache's master, which has nothing else.
     pub fn of_commits(committed: BTreeMap<String, BTreeMap<i32, i64>>) -> Self {
-        Self { buckets: Buckets::new(committed, ByKey::new()), ..Self::default() }
+        Self { buckets: Buckets::new(committed, ByKey::new(), ByKey::new()), ..Self::default() }
     }
 
     /// A copy of the committed offsets.

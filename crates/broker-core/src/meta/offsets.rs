@@ -51,6 +51,9 @@ struct ConsumerOffsetFile {
     /// In pairs for the same reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     generations: BTreeMap<String, Vec<(i32, Generation)>>,
+    /// In pairs for the same reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    finished: BTreeMap<String, Vec<(i32, Finished)>>,
     /// See [`OffsetTables::position`]. Apache's broker drops this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     change_log_position: Option<i64>,
@@ -62,9 +65,9 @@ struct State {
     /// Resets that no pull has received yet.
     resets: ByGroup,
     generations: ByGroup<Generation>,
-    /// A copy of `groups` and `generations` that slaves and the file get. It lacks the changes of the pairs in `stale`.
+    /// A copy of `groups`, `generations` and `finished` for slaves and the file. It lacks the changes of `stale`.
     buckets: Buckets,
-    /// Topics by group. Every change of `groups` or `generations` has to [add its pair](Self::mark_stale).
+    /// Topics by group. Every change of those three has to [add its pair](Self::mark_stale).
     stale: HashMap<String, HashSet<String>>,
     finished: FinishedTable,
     data_version: DataVersion,
@@ -88,23 +91,33 @@ impl State {
             for topic in topics {
                 let committed = self.groups.get(&group).and_then(|topics| topics.get(&topic));
                 let generations = self.generations.get(&group).and_then(|topics| topics.get(&topic));
-                self.buckets.put(&format!("{topic}@{group}"), committed, generations);
+                let finished = self.finished.of_pair(&group, &topic);
+                self.buckets.put(&format!("{topic}@{group}"), committed, generations, finished);
             }
         }
     }
 
-    /// Makes the offsets and generations those of `buckets`, and returns whether any has changed.
+    /// Makes the offsets, generations and finished messages those of `buckets`, and returns whether any has changed.
     fn replace_buckets(&mut self, buckets: Buckets) -> bool {
         self.refresh_buckets();
         let (before, mut is_changed) = (std::mem::replace(&mut self.buckets, buckets), false);
         for outdated in before.differing_from(&self.buckets) {
             remove_keys(&mut self.groups, &outdated.committed);
             remove_keys(&mut self.generations, &outdated.generations);
+            for (topic, group) in outdated.finished.keys().filter_map(|key| key.split_once('@')) {
+                self.finished.forget_pair(group, topic);
+            }
             is_changed = true;
         }
         for new in self.buckets.differing_from(&before) {
             insert_keys(&mut self.groups, new.committed.clone());
             insert_keys(&mut self.generations, new.generations.clone());
+            for (key, queues) in &new.finished {
+                let Some((topic, group)) = key.split_once('@') else { continue };
+                for (queue_id, finished) in queues {
+                    self.finished.insert(group, topic, *queue_id, finished.clone());
+                }
+            }
             is_changed = true;
         }
         is_changed
@@ -136,7 +149,11 @@ impl ConsumerOffsetManager {
         // Even an empty table gets its file, so that a start can tell when it is lost.
         let dirty = AtomicBool::new(stored.is_none());
         if let Some(stored) = stored {
-            table.replace_buckets(Buckets::new(stored.offset_table, convert(stored.generations)));
+            table.replace_buckets(Buckets::new(
+                stored.offset_table,
+                convert(stored.generations),
+                convert(stored.finished),
+            ));
             table.data_version = stored.data_version;
             (table.position, table.saved_position) = (stored.change_log_position, stored.change_log_position);
             table.resets = by_group(convert(stored.pending_resets));
@@ -194,14 +211,32 @@ impl ConsumerOffsetManager {
     pub(crate) fn keep_finished(&self, generation: i64, group: &str, topic: &str, queue_id: i32, finished: Finished) {
         let mut table = self.table.lock();
         let is_owner = self.judge(&mut table, generation, group, topic, queue_id) == Standing::Current;
-        if is_owner && get(&table.groups, group, topic, queue_id) == Some(finished.offset) {
-            table.finished.keep(group, topic, queue_id, finished);
+        if is_owner && get(&table.groups, group, topic, queue_id) == Some(finished.offset) && !table.finished.is_full()
+        {
+            table.finished.insert(group, topic, queue_id, finished);
+            table.mark_stale(group, topic);
+            self.dirty.store(true, Ordering::Release);
         }
     }
 
     /// See [`keep_finished`](Self::keep_finished).
     pub(crate) fn finished(&self, group: &str, topic: &str, queue_id: i32) -> Option<Finished> {
-        self.table.lock().finished.get(group, topic, queue_id).cloned()
+        self.table.lock().finished.of_pair(group, topic)?.get(&queue_id).cloned()
+    }
+
+    pub(crate) fn forget_all_finished(&self) {
+        let mut table = self.table.lock();
+        for (group, topic) in std::mem::take(&mut table.finished).pairs() {
+            table.mark_stale(group, topic);
+            self.dirty.store(true, Ordering::Release);
+        }
+    }
+
+    fn forget_finished(&self, table: &mut State, group: &str, topic: &str, queue_id: i32) {
+        if table.finished.forget_queue(group, topic, queue_id) {
+            table.mark_stale(group, topic);
+            self.dirty.store(true, Ordering::Release);
+        }
     }
 
     /// What a request's generation says about its sender.
@@ -221,7 +256,7 @@ impl ConsumerOffsetManager {
 
     /// Fences the commits that a queue's owner sends before it has followed a reset.
     fn raise(&self, table: &mut State, group: &str, topic: &str, queue_id: i32) {
-        table.finished.forget_queue(group, topic, queue_id);
+        self.forget_finished(table, group, topic, queue_id);
         if let Some(known) = get(&table.generations, group, topic, queue_id) {
             let raised = Generation { current: known.next(self.file.now_ms()), ..known };
             self.set_generation(table, group, topic, queue_id, raised);
@@ -236,7 +271,7 @@ impl ConsumerOffsetManager {
     }
 
     fn set(&self, table: &mut State, group: &str, topic: &str, queue_id: i32, offset: i64) {
-        table.finished.forget_queue(group, topic, queue_id);
+        self.forget_finished(table, group, topic, queue_id);
         let before = match table.groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
             Some(offsets) => offsets.insert(queue_id, offset),
             None => put(&mut table.groups, group, topic, queue_id, Some(offset)),
@@ -265,6 +300,7 @@ impl ConsumerOffsetManager {
     fn remove<V>(&self, table: &mut State, part: fn(&mut State) -> &mut ByGroup<V>, group: &str, topic: &str) {
         let Some(queues) = remove_pair(part(table), group, topic) else { return };
         queues.into_keys().for_each(|queue_id| self.note(group, topic, queue_id));
+        table.finished.forget_pair(group, topic);
         table.mark_stale(group, topic);
         self.dirty.store(true, Ordering::Release);
     }
@@ -393,7 +429,6 @@ impl ConsumerOffsetManager {
             }
         }
         table.announced.retain(|(_, announced, _)| announced != topic);
-        table.finished.forget(|_, of_topic| of_topic == topic);
         self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
     }
 
@@ -411,7 +446,6 @@ impl ConsumerOffsetManager {
         self.remove(&mut table, |table| &mut table.resets, group, topic);
         self.remove(&mut table, |table| &mut table.generations, group, topic);
         table.announced.retain(|announced| (&*announced.0, &*announced.1) != (group, topic));
-        table.finished.forget(|of_group, of_topic| (of_group, of_topic) == (group, topic));
         self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
     }
 
@@ -441,7 +475,6 @@ impl ConsumerOffsetManager {
     pub(crate) fn replace(&self, master: OffsetTables) {
         let (resets, mut table) = (by_group(master.resets), self.table.lock());
         let position = master.position.or(table.position);
-        table.finished = FinishedTable::default();
         let has_new_offsets = table.replace_buckets(master.buckets);
         if has_new_offsets || table.resets != resets || table.position != position {
             self.has_resets.store(!resets.is_empty(), Ordering::Release);
@@ -557,7 +590,7 @@ impl Table for ConsumerOffsetManager {
         if !self.dirty.swap(false, Ordering::AcqRel) {
             return true;
         }
-        let Flat { position, committed: offset_table, resets, generations } = self.tables().into();
+        let Flat { position, committed: offset_table, resets, generations, finished } = self.tables().into();
         let data_version = self.table.lock().data_version.clone();
         let mut group_topic_map: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (topic, group) in offset_table.keys().filter_map(|key| key.split_once('@')) {
@@ -569,6 +602,7 @@ impl Table for ConsumerOffsetManager {
             offset_table,
             pending_resets: convert(resets),
             generations: convert(generations),
+            finished: convert(finished),
             change_log_position: position,
         };
         let is_saved = self.file.persist(&json::to_vec_pretty(&content)).is_ok();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{MessageQueue, SubscriptionGroupConfig, TopicConfig, TopicQueueMappingDetail};
+use rocketmq_codec::message::MessageRecord;
 use rocketmq_store::{Doubt, MessageStore};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,8 @@ const RECORD_BYTES: usize = 16 * 1024;
 /// Bits of a record's flag.
 const FIRST: i32 = 1;
 const LAST: i32 = 2;
+/// On an empty set, which earlier releases take for no more than that.
+const LAST_WORD: i32 = 4;
 /// In a field that no sender can set, because a broker without a change log lets clients write to its topic.
 const MARK: i64 = -0x4348_414E_4745;
 
@@ -165,7 +168,21 @@ impl Change {
 }
 
 /// The records of a set. They may use the disk's reserve, so that deletions, resets and locks work on a full disk.
-pub(super) fn encode(store: &MessageStore, meta: &Meta, mut lines: &[u8], now_ms: i64) -> Result<Batch, Refusal> {
+pub(super) fn encode(store: &MessageStore, meta: &Meta, lines: &[u8], now_ms: i64) -> Result<Batch, Refusal> {
+    encode_with(0, store, meta, lines, now_ms)
+}
+
+/// The record with which a master that stops on purpose has its slaves fetch its progress.
+pub(super) fn encode_last_word(store: &MessageStore, meta: &Meta, now_ms: i64) -> Result<Batch, Refusal> {
+    encode_with(LAST_WORD, store, meta, b"\n", now_ms)
+}
+
+/// For a record of the change log's topic.
+pub(crate) fn is_last_word(record: &MessageRecord<'_>) -> bool {
+    record.prepared_transaction_offset == MARK && record.flag & LAST_WORD != 0
+}
+
+fn encode_with(bits: i32, store: &MessageStore, meta: &Meta, mut lines: &[u8], now_ms: i64) -> Result<Batch, Refusal> {
     let (mut batch, queue) = (Batch::default(), store.queue(CHANGE_TOPIC, 0).map_err(store_error)?);
     let record_bytes = RECORD_BYTES.min(store.config().commit_log_segment_bytes as usize / 2);
     batch.records.use_disk_reserve();
@@ -173,7 +190,7 @@ pub(super) fn encode(store: &MessageStore, meta: &Meta, mut lines: &[u8], now_ms
         let (body, rest) = lines.split_at(lines.len().min(record_bytes));
         let flag = if batch.records.is_empty() { FIRST } else { 0 } | if rest.is_empty() { LAST } else { 0 };
         let message = InnerMessage::new(CHANGE_TOPIC, body, String::new(), meta.advertised().store_host, now_ms);
-        let message = InnerMessage { flag, prepared_transaction_offset: MARK, ..message };
+        let message = InnerMessage { flag: flag | bits, prepared_transaction_offset: MARK, ..message };
         batch.push(store, None, &queue, message).map_err(Refusal::system_error)?;
         if rest.is_empty() {
             return Ok(batch);

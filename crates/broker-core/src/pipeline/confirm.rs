@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 
-use super::change_log::{Change, SET_BYTES, encode};
+use super::change_log::{Change, SET_BYTES, encode, encode_last_word};
 use super::writer::{Ticket, Writer};
 use crate::meta::journal::Key;
 use crate::persist::Written;
@@ -135,6 +135,16 @@ impl Writer {
         // waits for the lock above, and its message cannot overtake the record of its topic.
         self.meta.journal.restore(keys);
         outcome
+    }
+
+    /// Appends the last word of a planned stop, if a slave follows the change log.
+    pub(crate) fn record_last_word(&self) -> Result<(), Refusal> {
+        let _recording = self.recording.lock();
+        if self.meta.journal.is_recording() {
+            let ticket = self.put(&mut encode_last_word(&self.store, &self.meta, self.clock.now_ms())?)?;
+            self.meta.set_change_position(ticket.end);
+        }
+        Ok(())
     }
 
     /// Appends the changes of all keys, up to the first failure, and removes those that are written.

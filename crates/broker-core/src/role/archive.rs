@@ -25,6 +25,11 @@ impl DerivedState for Archive {
         Ok(false)
     }
 
+    /// It is all in files.
+    fn pass_on(&self, _: &Writer) -> Attempt {
+        Ok(())
+    }
+
     /// A master gives queues whose files were lost the offsets that the archive shows. Apache's broker deletes a topic without its
     /// archived messages, which then leave the archive.
     fn reconcile(&self, Writer { store, meta, clock, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {

@@ -39,6 +39,11 @@ impl DerivedState for Deduplication {
         Ok(!writer.store.must_shrink_log()? && self.has_ids_before(&writer.meta, position)?)
     }
 
+    /// Each id is in the log.
+    fn pass_on(&self, _: &Writer) -> Attempt {
+        Ok(())
+    }
+
     fn follower(&self) -> Option<&dyn Follower> {
         Some(self)
     }
@@ -53,6 +58,13 @@ impl DerivedState for Lite {
     fn loss(&self, writer: &Writer, _: &str, _: Presence) -> Result<Option<&'static str>, StoreError> {
         let has_gap = self.is_unsaved_before(writer.store.min_physical_offset());
         Ok(has_gap.then_some("the groups of lite topics may get old messages again"))
+    }
+
+    fn pass_on(&self, writer: &Writer) -> Attempt {
+        if self.serving_since().is_some() {
+            self.serve(|state| writer.log_lite(state))??;
+        }
+        Ok(())
     }
 
     fn is_complete(&self, _: &Writer) -> Attempt<bool> {

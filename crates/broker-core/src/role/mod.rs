@@ -12,6 +12,7 @@ mod inventory;
 mod left_over;
 pub(crate) mod open;
 mod parts;
+pub mod planned_stop;
 mod read_offsets;
 pub mod repair;
 mod replay;
@@ -144,7 +145,6 @@ impl Runtime {
     /// transactions waiting. Blocks until the services have stopped and no write is in flight.
     pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
         let Core { writer, groups, waiters, .. } = &*self.core;
-        let checkpoints = &groups.checkpoints;
         let mut writing = self.writing.lock();
         writing.clear();
         if !self.core.is_stopping() {
@@ -154,13 +154,13 @@ impl Runtime {
         self.core.scheduler.set_service(None);
         let is_master = writer.replicas.is_leading();
         let writable = writable && is_master;
-        // A replica's last records would not reach the others, and be truncated after the failover.
+        // A replica has done this while its slaves were linked. Now the records would be truncated after the failover.
         if self.core.stopping.load(Ordering::Acquire) && !writer.meta.config().replication.is_enabled() {
-            checkpoints.hand_over();
+            planned_stop::pass_on_states(&self.core);
         }
         self.set_recording(is_master)?;
         writer.set_writable(writable);
-        checkpoints.unload();
+        groups.checkpoints.unload();
         if writable {
             retries::record_missing_owners(&writer.meta);
             *writing = services::start(&self.core, services::OF_WRITER)?;

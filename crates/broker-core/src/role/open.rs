@@ -181,6 +181,7 @@ fn assemble(
         throttle: Arc::new(Throttle::new(Arc::clone(&clocks.connections), Arc::clone(&waiters))),
         waiters,
         stopping: AtomicBool::new(false),
+        rounds: Arc::default(),
         timers,
         ledger,
         scheduler,

@@ -107,11 +107,24 @@ pub(super) fn forget_stalls(core: &Core) {
     }
 }
 
+/// Makes the service leave out its rounds during a [planned stop](super::planned_stop).
+fn pausable(core: &Core, name: &'static str, wake: Unparker, mut round: Round) -> Round {
+    let rounds = Arc::clone(&core.rounds);
+    Box::new(move |is_last| {
+        if is_last {
+            return round(true);
+        }
+        let Some(_running) = rounds.begin(name, &wake) else { return IDLE };
+        round(false)
+    })
+}
+
 /// All are prepared before the first one runs.
 pub(super) fn start(core: &Arc<Core>, services: &[Service]) -> Result<Vec<Worker>, BrokerError> {
     let prepare = |(name, prepare): &Service| {
         let parker = Parker::new(&core.clock);
-        Some((*name, prepare(core, parker.unparker())?, parker))
+        let round = prepare(core, parker.unparker())?;
+        Some((*name, pausable(core, name, parker.unparker(), round), parker))
     };
     let prepared: Vec<_> = services.iter().filter_map(prepare).collect();
     prepared.into_iter().map(|(name, round, parker)| start_service(name, parker, &core.stats, round)).collect()

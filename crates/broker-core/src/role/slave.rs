@@ -20,6 +20,7 @@ use crate::message::destination::destination;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
 use crate::names;
+use crate::pipeline::change_log::is_last_word;
 
 /// What was among the records that a slave has appended.
 #[derive(Debug, Default)]
@@ -28,6 +29,8 @@ pub struct Copied {
     pub unknown_queues: BTreeSet<(String, i32)>,
     /// Whether there were records of the change log.
     pub has_changes: bool,
+    /// Whether one was the last word of a [planned stop](super::planned_stop).
+    pub has_last_word: bool,
 }
 
 impl Runtime {
@@ -40,6 +43,7 @@ impl Runtime {
             has_marks = has_marks || may_be_indexed(record);
             if record.topic == names::CHANGE_TOPIC {
                 copied.has_changes = true;
+                copied.has_last_word |= is_last_word(record);
                 return true;
             }
             let waits = names::WAITING_TOPICS.contains(&&*record.topic);

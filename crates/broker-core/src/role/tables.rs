@@ -62,7 +62,11 @@ impl DerivedState for ChangeLog {
     fn reconcile(&self, Writer { store, meta, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
         match occasion {
             Occasion::Start => {}
-            Occasion::Truncation => meta.rewind_change_position(store.max_physical_offset()),
+            Occasion::Truncation => {
+                meta.rewind_change_position(store.max_physical_offset());
+                // Other messages may get the offsets that were finished.
+                meta.offsets.forget_all_finished();
+            }
             // Copying may have deleted queues.
             Occasion::Promotion => store.deletions().keys().for_each(|topic| meta.topics.forget_queues(topic)),
         }
@@ -83,6 +87,13 @@ impl DerivedState for ChangeLog {
         }
         if is_changed {
             meta.config().events.emit(BrokerEvent::offsets_corrected(OFFSETS));
+        }
+        Ok(())
+    }
+
+    fn pass_on(&self, writer: &Writer) -> Attempt {
+        if writer.meta.journal.has_pending() {
+            writer.record_changes(false)?;
         }
         Ok(())
     }

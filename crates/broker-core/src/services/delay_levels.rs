@@ -8,8 +8,10 @@ use std::time::Duration;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, properties};
+use rocketmq_log::with_causes;
 use rocketmq_store::{MessageStore, QueueEntry, StoreError};
 
+use super::copies::{Side, has_copy};
 use super::runner::Attempt;
 use crate::config::BrokerConfig;
 use crate::derived::{DerivedState, Occasion, Presence};
@@ -73,6 +75,11 @@ impl DerivedState for DelayLevels {
         Ok(())
     }
 
+    /// Its progress has all.
+    fn pass_on(&self, _: &Writer) -> Attempt {
+        Ok(())
+    }
+
     fn share(&self, writer: &Writer, progress: &mut Progress) {
         progress.delays = writer.meta.delay_offsets.lock().clone();
     }
@@ -101,23 +108,55 @@ fn due_ms(writer: &Writer, message: &MessageRecord<'_>, tags_code: i64) -> i64 {
         .saturating_add(delay_ms.unwrap_or(tags_code.saturating_sub(message.store_timestamp)))
 }
 
+/// What the service knows about a level.
+struct Level {
+    number: i32,
+    /// The uptime of its next turn, so that a busy level does not make the others read their first message all the time.
+    turn: Duration,
+    /// Messages before this log position may have been delivered by a process that died before it had passed that on.
+    maybe_delivered: i64,
+}
+
+impl Level {
+    /// Whether an earlier master, or an earlier run, has delivered this message to `topic`.
+    fn was_delivered(&mut self, store: &MessageStore, message: &MessageRecord<'_>, topic: &str) -> bool {
+        if message.physical_offset >= self.maybe_delivered {
+            return false;
+        }
+        let has_copy = |place| {
+            has_copy(store, message, place, |_| true).unwrap_or_else(|error| {
+                tracing::warn!(topic, cause = with_causes(&*error), "a delayed message may be delivered twice");
+                None
+            })
+        };
+        if has_copy((topic, Side::After)) != Some(true) {
+            // A level is delivered in order, so none of the later messages needs a lookup.
+            self.maybe_delivered = 0;
+            return false;
+        }
+        // Apache's client keeps the id of a message that is sent again. The copy may be that of such a twin.
+        has_copy((TOPIC, Side::Before)) == Some(false)
+    }
+}
+
 /// The service. A level that fails does not hold up the others.
 pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
-    // Each level with the uptime of its next turn, so that a busy one does not make the others read their first message all the time.
-    let mut levels: Vec<_> = levels(&writer.store).into_iter().map(|level| (level, Duration::ZERO)).collect();
+    let maybe_delivered = writer.store.max_physical_offset();
+    let level = |number| Level { number, turn: Duration::ZERO, maybe_delivered };
+    let mut levels: Vec<_> = levels(&writer.store).into_iter().map(level).collect();
     move |is_last| {
         writer.record_times.observe();
         let (now, mut outcome) = (writer.clock.uptime(), Ok(()));
-        for (level, turn) in levels.iter_mut().filter(|(_, turn)| !is_last && *turn <= now) {
-            outcome = outcome.and(deliver(&writer, *level).map(|pause| *turn = now + pause.min(POLL)));
+        for level in levels.iter_mut().filter(|level| !is_last && level.turn <= now) {
+            outcome = outcome.and(deliver(&writer, level).map(|pause| level.turn = now + pause.min(POLL)));
         }
-        outcome.map(|()| levels.iter().map(|(_, turn)| turn.saturating_sub(now)).min().unwrap_or(POLL))
+        outcome.map(|()| levels.iter().map(|level| level.turn.saturating_sub(now)).min().unwrap_or(POLL))
     }
 }
 
 /// Delivers one batch of a level, and returns the time until its next message is due.
-fn deliver(writer: &Writer, level: i32) -> Attempt<Duration> {
-    let Writer { store, meta, .. } = writer;
+fn deliver(writer: &Writer, state: &mut Level) -> Attempt<Duration> {
+    let (Writer { store, meta, .. }, level) = (writer, state.number);
     let offset = meta.delay_offsets.lock().get(level);
     let entries = store.entries(TOPIC, level - 1, offset, CHUNK)?;
     let now_ms = writer.clock.now_ms();
@@ -134,8 +173,10 @@ fn deliver(writer: &Writer, level: i32) -> Attempt<Duration> {
         {
             let due_ms = due_ms(writer, &message, entry.tags_code);
             if due_ms <= now_ms {
-                // Consumers see the level: Java removes DELAY only after it has encoded the properties.
-                delivery.deliver(InnerMessage::of(&message, topic, queue_id, message.properties.to_string()))?;
+                if !state.was_delivered(store, &message, topic) {
+                    // Consumers see the level: Java removes DELAY only after it has encoded the properties.
+                    delivery.deliver(InnerMessage::of(&message, topic, queue_id, message.properties.to_string()))?;
+                }
             } else {
                 let wait = Duration::from_millis(due_ms.abs_diff(now_ms));
                 let blocks_level = configured.is_some_and(|delay| wait > *delay + POLL);

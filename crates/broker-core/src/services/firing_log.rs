@@ -163,6 +163,11 @@ impl DerivedState for Firings {
         Ok(has_gap.then_some("a schedule that has not fired since the start of the commit log may repeat times"))
     }
 
+    /// Each firing is in the log.
+    fn pass_on(&self, _: &Writer) -> Attempt {
+        Ok(())
+    }
+
     fn share(&self, _: &Writer, progress: &mut Progress) {
         progress.schedules = Some(self.confirmed.lock().clone());
     }

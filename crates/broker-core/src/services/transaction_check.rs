@@ -277,6 +277,11 @@ impl DerivedState for Transactions {
         })
     }
 
+    /// A transaction is still open after an answer that is not in the log, so the next master asks again in any case.
+    fn pass_on(&self, _: &Writer) -> Attempt {
+        Ok(())
+    }
+
     fn reconcile(&self, writer: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
         if occasion == Occasion::Truncation {
             writer.latest_ends.clear();

@@ -4,10 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::role::CoreParts;
+use rocketmq_broker_core::role::planned_stop::pause_services;
 use rocketmq_broker_core::time::cluster_clock::Trust;
 use rocketmq_env::{Clock, Sleep, sleep};
+use rocketmq_remoting::task::spawn;
 use tokio::sync::watch;
+
+use super::planned_stop::{is_slave_behind, pass_on};
 
 /// How long requests wait for a new master. Clients time out after 3 s, and need the rest to try another broker.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
@@ -126,18 +131,29 @@ impl MasterLocation {
         self.yields_until.0.store(0, Ordering::Release);
     }
 
-    /// Makes new requests wait for the next master, and resolves when a change of master would fail none that came earlier.
-    /// Returns false if that took too long.
-    pub(crate) fn yield_role(self: &Arc<Self>) -> impl Future<Output = bool> + use<> {
+    /// Makes new requests wait for the next master, and passes on what this one knows. Resolves when a change of master
+    /// would fail no request that came earlier and repeat nothing, or with false if that took too long.
+    pub(crate) fn yield_role(self: &Arc<Self>, core: &Arc<Core>) -> impl Future<Output = bool> + use<> {
         self.extend(&self.yields_until);
-        let this = Arc::clone(self);
+        let pause = self.core.meta.is_master().then(|| Arc::new(pause_services(core)));
+        let (this, held) = (Arc::clone(self), pause.clone());
+        // The services go on together with the requests, also if no other master is elected after all.
+        spawn(async move {
+            while held.is_some() && this.is_before(&this.yields_until) {
+                this.pause().await;
+            }
+        });
+        let (this, core) = (Arc::clone(self), Arc::clone(core));
         async move {
+            if let Some(pause) = pause {
+                pass_on(&core, &this.core, &pause).await;
+            }
             let CoreParts { meta, writer, store, .. } = &this.core;
             while this.is_before(&this.yields_until) {
                 // First, because a request that has just passed the gate is not in the log yet.
                 this.pause().await;
                 let is_confirmed = !meta.is_master() || writer.replicas.confirm_offset() >= store.max_physical_offset();
-                if is_confirmed && this.forwarded.load(Ordering::Acquire) == 0 {
+                if is_confirmed && !is_slave_behind(&this.core) && this.forwarded.load(Ordering::Acquire) == 0 {
                     return true;
                 }
             }

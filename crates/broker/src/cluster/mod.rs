@@ -8,6 +8,7 @@ pub(crate) mod master_location;
 pub(crate) mod node;
 pub(crate) mod own_drain;
 mod peers;
+mod planned_stop;
 pub(crate) mod registration;
 pub(crate) mod repair;
 pub(crate) mod replica_groups;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rocketmq_broker_core::config::BrokerRole;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::meta::advertised::host_and_port;
+use rocketmq_broker_core::role::planned_stop::pause_services;
 use rocketmq_env::sleep;
 use rocketmq_remoting::EventLoops;
 use rocketmq_remoting::task::spawn_blocking;
@@ -19,6 +20,7 @@ use super::controller::api::ControllerApi;
 use super::controller::take_roles;
 use super::master::serve_slaves;
 use super::node::Node;
+use super::planned_stop::{is_slave_behind, pass_on};
 use super::slave::follow_registered;
 use crate::tasks::Tasks;
 
@@ -61,17 +63,12 @@ impl Replication {
         Ok(Self { tasks, controller, node })
     }
 
-    /// Lets the slaves catch up, then [ends](Replication::end).
+    /// Passes on what a master knows and lets the slaves catch up, then [ends](Replication::end).
     pub(crate) async fn stop(self) -> Result<(), BrokerError> {
         let (core, deadline) = (&self.node.core, self.node.core.connection_clock.uptime() + STOP_GRACE);
-        let is_behind = || {
-            core.writer
-                .replicas
-                .links()
-                .iter()
-                .any(|(link, is_in_sync)| *is_in_sync && link.acked < core.store.max_physical_offset())
-        };
-        while is_behind() && core.connection_clock.uptime() < deadline {
+        let pause = pause_services(self.node.runtime.core());
+        pass_on(self.node.runtime.core(), core, &pause).await;
+        while is_slave_behind(core) && core.connection_clock.uptime() < deadline {
             sleep(&core.connection_clock, STOP_POLL).await;
         }
         self.end().await

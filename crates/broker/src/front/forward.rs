@@ -5,14 +5,11 @@
 
 use std::sync::Arc;
 
-use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::quotas::sends::release_responses;
-use rocketmq_broker_core::ops::tickets::when_acknowledged;
 use rocketmq_codec::{Command, Refusal, language_code, request_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, field, succeed_empty};
 use rocketmq_remoting::task::spawn;
-use tokio::sync::oneshot;
 
 use super::context::{Call, Front, Session};
 use super::link::{self, Link};
@@ -86,19 +83,12 @@ pub(super) fn forward_for_client(Call { connection, request, out, .. }: Call<'_>
     succeed_empty(request, out)
 }
 
-/// The controller is about to elect another master. The response tells it that no request would fail by that.
+/// The controller is about to elect another master. The response tells it that nothing would fail or repeat by that.
 pub(super) fn prepare_hand_over(Call { front, connection, request, .. }: Call<'_>) -> Handled {
-    let (responder, drained) = (Responder::of(connection, request), front.master.yield_role());
-    let core = Arc::clone(&front.core);
-    release_responses(&core);
+    let (responder, drained) = (Responder::of(connection, request), front.master.yield_role(&front.core));
+    release_responses(&front.core);
     spawn(async move {
-        let is_drained = drained.await;
-        // Or the next master would repeat the last acknowledged messages of lite topics.
-        let logged = lite::upkeep::log(&core).unwrap_or_default();
-        let (sender, copied) = oneshot::channel();
-        when_acknowledged(&core, logged, 0, Box::new(move |_| drop(sender)));
-        let _dropped: Result<(), _> = copied.await;
-        match is_drained {
+        match drained.await {
             true => responder.send(&responder.frame(response_code::SUCCESS, None, |_| {})),
             false => responder.refuse(&Refusal::new(response_code::SYSTEM_BUSY, "requests are still in flight")),
         }

@@ -112,6 +112,10 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
     if matches!(row.class, Class::Send | Class::Data) && call.core.is_stopping() {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }
+    // The next master would not learn of a commit any more, so the client has to take it there.
+    if row.is_forwarded && row.needs_role && call.core.is_stopping() && call.core.config().replication.controller_mode {
+        return Err(call.core.not_master());
+    }
     if let Some(guard) = row.guard {
         guard(&call)?;
     }

@@ -148,15 +148,6 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Called at a clean shutdown, while writes are still allowed. Without it nothing is lost, but Apache's broker may revive late.
-    pub(crate) fn hand_over(&self) {
-        if let Ok(mut state) = self.lock()
-            && let Err(refusal) = carry::hand_over(&self.writer, &mut state)
-        {
-            tracing::warn!(cause = refusal.remark, "cannot copy the open POP checkpoints to the timer wheel");
-        }
-    }
-
     /// Frees the memory and refuses pops from now on. The reviver has stopped.
     pub(crate) fn unload(&self) {
         if let Some(state) = self.state.lock().take() {
@@ -381,6 +372,16 @@ impl Checkpoints {
 }
 
 impl DerivedState for Checkpoints {
+    /// Each pop and ack is in the log. But Apache's broker may open the directory of a single broker, and revive late.
+    fn pass_on(&self, writer: &Writer) -> Attempt {
+        if !writer.meta.config().replication.is_enabled()
+            && let Ok(mut state) = self.lock()
+        {
+            carry::hand_over(writer, &mut state)?;
+        }
+        Ok(())
+    }
+
     /// Whether an open checkpoint, or one of its messages, lies before this position of the commit log.
     fn needs_log_before(&self, Writer { store, replicas, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
         let Ok(state) = self.lock() else {

@@ -8,9 +8,10 @@ use rocketmq_codec::message::MessageRecord;
 
 use super::Timers;
 use super::counting::Counter;
-use super::dequeue::{identity, roll_times};
+use super::dequeue::roll_times;
 use super::log::{Unit, magic};
 use crate::pipeline::delivery::read_record;
+use crate::services::copies::identity;
 use crate::services::runner::Attempt;
 
 /// A rolled copy that has entered the wheel, where its original may still be.

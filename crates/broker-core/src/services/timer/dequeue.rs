@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, properties};
-use rocketmq_store::{IndexKey, MessageStore};
+use rocketmq_store::MessageStore;
 
 use super::Timers;
 use super::log::{DAMAGED_LOG, Unit, magic, unit_at};
 
 use crate::message::batch::InnerMessage;
-use crate::message::origin::Origin;
 use crate::names;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
 use crate::pipeline::routing::{requested_ms, slot_start_ms};
 use crate::pipeline::writer::Writer;
+use crate::services::copies::{Side, has_copy};
 use crate::services::runner::Attempt;
 use crate::stats::timers::Counts;
 
@@ -67,7 +67,7 @@ impl Timers {
             let rolls = unit.magic & magic::ROLL != 0 || due_ms(&message) > now_ms;
             let is_recalled = !open.recalled.is_empty() && open.recalled.contains(&format!("{topic}+{key}"));
             let is_done = !rolls && (is_recalled || unit.magic & magic::DELETE != 0);
-            if is_done || time <= self.maybe_delivered && has_successor(&writer.store, &message, topic, key)? {
+            if is_done || time <= self.maybe_delivered && has_successor(&writer.store, &message, topic)? {
                 continue;
             }
             let Some(mut to) = delivery.destination(&message) else { continue };
@@ -219,31 +219,11 @@ pub(crate) fn roll_times(message: &MessageRecord<'_>) -> i64 {
     times.map_or(0, i64::from)
 }
 
-/// What all copies of a timer message have in common. The retries of one message differ only by group and attempt.
-pub(super) fn identity(message: &MessageRecord<'_>) -> String {
-    let names = [name::UNIQ_KEY, name::TIMER_OUT_MS, name::TIMER_DEL_UNIQKEY];
-    let MessageRecord { born_timestamp, body_crc, reconsume_times, .. } = message;
-    let (values, topic) = (properties::get_each(&message.properties, names), Origin::of(message).place);
-    format!("{values:?} {born_timestamp} {body_crc} {topic} {reconsume_times}")
-}
-
-/// Whether the key index shows that a message was already delivered or rolled.
-fn has_successor(store: &MessageStore, message: &MessageRecord<'_>, topic: &str, key: &str) -> Attempt<bool> {
-    let mut buffer = Vec::new();
-    for topic in [topic, names::TIMER_TOPIC] {
-        let found = match store.query(topic, IndexKey::Unique(key), 8, message.store_timestamp, i64::MAX) {
-            // A rebuild can take an hour. A duplicate does less harm than all timers waiting for that.
-            Err(error) if error.is_index_incomplete() => return Ok(false),
-            found => found?,
-        };
-        for position in found.physical_offsets.into_iter().filter(|position| *position > message.physical_offset) {
-            let Some(other) = read_record(store, position, &mut buffer)? else { continue };
-            if identity(&other) == identity(message)
-                && (topic != names::TIMER_TOPIC || roll_times(&other) > roll_times(message))
-            {
-                return Ok(true);
-            }
-        }
+/// Whether the key index shows that a message was already delivered to `topic`, or rolled.
+fn has_successor(store: &MessageStore, message: &MessageRecord<'_>, topic: &str) -> Attempt<bool> {
+    let is_rolled = |copy: &MessageRecord<'_>| roll_times(copy) > roll_times(message);
+    match has_copy(store, message, (topic, Side::After), |_| true)? {
+        Some(false) => Ok(has_copy(store, message, (names::TIMER_TOPIC, Side::After), is_rolled)? == Some(true)),
+        is_delivered => Ok(is_delivered == Some(true)),
     }
-    Ok(false)
 }

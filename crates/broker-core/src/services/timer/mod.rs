@@ -355,6 +355,11 @@ impl DerivedState for Mutex<Timers> {
         self.lock().fit_to_log(occasion).map_err(|error| BrokerError::Replication(with_causes(&*error)))
     }
 
+    /// The checkpoint has each slot that is finished, and the next master looks up the messages of an open one.
+    fn pass_on(&self, _: &Writer) -> Attempt {
+        Ok(())
+    }
+
     fn share(&self, writer: &Writer, progress: &mut Progress) {
         progress.timers = Some(writer.meta.timer_checkpoint.lock().clone());
     }

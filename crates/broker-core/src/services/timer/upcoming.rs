@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use parking_lot::Mutex;
 use rocketmq_codec::message::properties::java_string_hash;
 
-use super::dequeue::{identity, pending_until, recalled_by};
+use super::dequeue::{pending_until, recalled_by};
 use super::log::{Unit, magic};
 use super::{Snapshot, Timers};
 use crate::message::origin::Origin;
@@ -13,6 +13,7 @@ use crate::message::queue_entries::visit_entries;
 use crate::names;
 use crate::pipeline::delivery::read_record;
 use crate::pipeline::writer::Writer;
+use crate::services::copies::identity;
 use crate::services::runner::Attempt;
 
 /// Only its record tells when a message beyond the wheel's window is due. A listing reads at most this many of those.

@@ -76,6 +76,7 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
             tables.follow(copied).await?;
             node.core.writer.replicas.note_contact();
             match gate.check()? {
+                Verdict::Open if tables.awaits_last_progress() => {}
                 Verdict::Open => {
                     let link_works = receiver.report()?;
                     if link_works {

@@ -1,7 +1,8 @@
 //! Keeps a slave's tables equal to its master's: by the change log if the master has one, and else by polling. The progress of
 //! consumers and services is always polled.
 
-use std::sync::atomic::Ordering;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,6 +11,7 @@ use rocketmq_broker_core::role::slave::Copied;
 use rocketmq_broker_core::role::snapshot::Tables;
 use rocketmq_codec::operation::Operation;
 use rocketmq_env::sleep;
+use rocketmq_log::with_causes;
 use rocketmq_store::EpochFile;
 
 use super::master_api::MasterApi;
@@ -65,8 +67,12 @@ pub(super) struct TableCopy<'a> {
     api: Result<&'a MasterApi, &'static str>,
     /// `None` if the master has a change log.
     polling: Option<Polling>,
-    /// Waits for the log, with the uptime at which it was requested.
-    progress: Mutex<Option<(Progress, Duration)>>,
+    /// What waits for the log, the oldest first, each with the uptime at which it was requested.
+    progress: Mutex<VecDeque<(Progress, Duration)>>,
+    /// Locked during a fetch, so that an older progress cannot overtake it.
+    known: tokio::sync::Mutex<KnownProgress>,
+    /// How much of the log the progress needs that was fetched for the master's last word.
+    last_progress_end: AtomicI64,
     /// `None` in a further replica group.
     _link: Option<Link<'a>>,
 }
@@ -89,7 +95,8 @@ impl<'a> TableCopy<'a> {
         let progress = progress.map(|progress| (progress, fetched_at));
         let is_first_group = !node.core.meta.config().is_further_group();
         let link = if is_first_group { Some(node.state.link(api.is_ok_and(|api| api.is_native))) } else { None };
-        let copy = Self { node, api, polling, progress: progress.into(), _link: link };
+        let (progress, (known, last_progress_end)) = (Mutex::new(progress.into_iter().collect()), Default::default());
+        let copy = Self { node, api, polling, progress, known, last_progress_end, _link: link };
         match api {
             Ok(api) if copy.polling.is_none() => fetch_state(node, api, None).await?,
             Ok(api) => copy.refresh(api).await?,
@@ -105,7 +112,10 @@ impl<'a> TableCopy<'a> {
         let Node { runtime, .. } = self.node;
         match (&self.polling, self.api) {
             (None, Ok(api)) if copied.has_changes => {
-                fetch_state(self.node, api, Some(runtime.apply_changes()?)).await?
+                fetch_state(self.node, api, Some(runtime.apply_changes()?)).await?;
+                if copied.has_last_word {
+                    self.fetch_last_progress(api).await;
+                }
             }
             (None, _) => {}
             (Some(polling), api) => {
@@ -120,6 +130,31 @@ impl<'a> TableCopy<'a> {
         self.adopt_due_progress()
     }
 
+    /// For a master that stops on purpose. A failure does not end the link, because a slave outside the in-sync set
+    /// would cost more than the duplicates do.
+    async fn fetch_last_progress(&self, api: &MasterApi) {
+        let (clock, mut known) = (&self.node.core.connection_clock, self.known.lock().await);
+        let fetched_at = clock.uptime();
+        match fetch_progress(api, &mut known).await {
+            Ok(progress) => {
+                self.last_progress_end.store(progress.log_end, Ordering::Relaxed);
+                let mut waiting = self.progress.lock();
+                // The first may be that of the snapshot, which alone has the ends of the queues.
+                waiting.truncate(1);
+                waiting.push_back((progress, fetched_at));
+            }
+            Err(cause) => {
+                let cause = with_causes(&*cause);
+                tracing::warn!(cause, "cannot fetch the last progress of the master, so messages may be repeated");
+            }
+        }
+    }
+
+    /// Whether a report has to wait, because the master would take it to mean that this slave has its last progress.
+    pub(super) fn awaits_last_progress(&self) -> bool {
+        self.node.core.store.max_physical_offset() < self.last_progress_end.load(Ordering::Relaxed)
+    }
+
     /// Copies the tables of Apache's master.
     async fn refresh(&self, api: &MasterApi) -> Attempt {
         match &self.polling {
@@ -130,22 +165,28 @@ impl<'a> TableCopy<'a> {
 
     fn adopt_due_progress(&self) -> Attempt {
         let Node { core, runtime, .. } = self.node;
-        let due = self.progress.lock().take_if(|(progress, _)| progress.log_end <= core.store.max_physical_offset());
-        let Some((progress, fetched_at)) = due else { return Ok(()) };
-        core.writer.replicas.upstream.lock().replica_groups = progress.replica_groups;
-        runtime.adopt_progress(progress)?;
-        core.writer.replicas.upstream.lock().current_at = fetched_at;
+        while let Some((progress, fetched_at)) = self.take_due_progress() {
+            core.writer.replicas.upstream.lock().replica_groups = progress.replica_groups;
+            runtime.adopt_progress(progress)?;
+            core.writer.replicas.upstream.lock().current_at = fetched_at;
+        }
         Ok(())
+    }
+
+    fn take_due_progress(&self) -> Option<(Progress, Duration)> {
+        let mut waiting = self.progress.lock();
+        let (oldest, _) = waiting.front()?;
+        if oldest.log_end <= self.node.core.store.max_physical_offset() { waiting.pop_front() } else { None }
     }
 
     /// Polls the master until it is dropped. A failure does not end the link.
     pub(super) async fn keep_current(&self) -> ! {
         let (clock, mut retry) =
             (&self.node.core.connection_clock, Retry::new(self.node, "table replication", APACHE_INTERVAL));
-        let (mut progress_due, mut known) = Default::default();
+        let mut progress_due = Duration::ZERO;
         loop {
             sleep(clock, self.pause(progress_due)).await;
-            match self.round(&mut progress_due, &mut known).await {
+            match self.round(&mut progress_due).await {
                 Ok(()) => retry.succeeded(),
                 Err(cause) => retry.failed(cause).await,
             }
@@ -160,13 +201,15 @@ impl<'a> TableCopy<'a> {
         progress_due.saturating_sub(self.node.core.connection_clock.uptime()).max(MIN_PAUSE)
     }
 
-    async fn round(&self, progress_due: &mut Duration, known: &mut KnownProgress) -> Attempt {
+    async fn round(&self, progress_due: &mut Duration) -> Attempt {
         let (api, core) = (self.api?, &self.node.core);
         self.refresh(api).await?;
         let now = core.connection_clock.uptime();
         if now >= *progress_due {
             *progress_due = now + PROGRESS_INTERVAL;
-            let progress = if api.is_native { fetch_progress(api, known).await? } else { poll_progress(api).await? };
+            let mut known = self.known.lock().await;
+            let progress =
+                if api.is_native { fetch_progress(api, &mut known).await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);
             // Changes come with the log, whose link can be silent while this port responds.
             if progress.log_end <= core.store.max_physical_offset() {
@@ -175,7 +218,10 @@ impl<'a> TableCopy<'a> {
             // As far as the log goes, so that a slave that catches up serves nothing that was purged.
             progress.cutoffs.iter().try_for_each(|cutoffs| core.store.raise_cutoffs(cutoffs))?;
             // Keep an older snapshot, or a slave that always lags would never reach any.
-            self.progress.lock().get_or_insert((progress, now));
+            let mut waiting = self.progress.lock();
+            if waiting.is_empty() {
+                waiting.push_back((progress, now));
+            }
         }
         self.adopt_due_progress()
     }

@@ -44,7 +44,7 @@ fn a_slave_takes_nothing_from_a_master_of_0_5_0_and_follows_it_once_it_is_upgrad
     let (controller, a, b) = pair("");
     assert_eq!(a.send("kept"), SUCCESS);
     b.until_has(&["kept"]);
-    let (end, disk) = (b.end(), a.stop());
+    let (disk, end) = (a.stop(), b.end());
     let (older, parts) = play(OF_0_5_0, Value::Null);
     {
         let mut state = controller.0.lock();
