@@ -461,11 +461,15 @@ impl ConsumerOffsetManager {
     /// Applies a record of the change log.
     pub(crate) fn adopt(&self, group: &str, topic: &str, queue_id: i32, (offset, reset, generation): Entry) {
         let mut table = self.table.lock();
-        put(&mut table.groups, group, topic, queue_id, offset);
+        let before = put(&mut table.groups, group, topic, queue_id, offset);
         put(&mut table.resets, group, topic, queue_id, reset);
         put(&mut table.generations, group, topic, queue_id, generation);
         table.mark_stale(group, topic);
-        table.finished.forget_queue(group, topic, queue_id);
+        // A new owner alone changes nothing of what the former one has finished.
+        let is_reset = reset.is_some() || generation.is_none_or(|it| it.current != it.taken);
+        if is_reset || before != offset {
+            table.finished.forget_queue(group, topic, queue_id);
+        }
         table.announced.remove(&(group.to_owned(), topic.to_owned(), queue_id));
         self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
         self.dirty.store(true, Ordering::Release);
@@ -634,9 +638,13 @@ mod tests {
     }
 
     /// What requests see, which is not read from the buckets.
-    fn contents(offsets: &ConsumerOffsetManager) -> (ByKey, ByKey, ByKey<Generation>) {
+    fn contents(offsets: &ConsumerOffsetManager) -> (ByKey, ByKey, ByKey<Generation>, ByKey<Finished>) {
         let table = offsets.table.lock();
-        (by_key(&table.groups), by_key(&table.resets), by_key(&table.generations))
+        let of_pair = |(group, topic): (&String, &String)| {
+            (format!("{topic}@{group}"), table.finished.of_pair(group, topic).unwrap().clone())
+        };
+        let finished = table.finished.pairs().map(of_pair).collect();
+        (by_key(&table.groups), by_key(&table.resets), by_key(&table.generations), finished)
     }
 
     /// Returns the completed offsets, and the number of pairs that were sent.
@@ -647,6 +655,12 @@ mod tests {
         let sent = progress.offsets.committed().len();
         known.complete(&mut progress);
         (progress.offsets, sent)
+    }
+
+    fn finish(offsets: &ConsumerOffsetManager, group: &str, topic: &str, queue_id: i32, offset: i64) {
+        let generation = offsets.take_queue(group, topic, queue_id);
+        offsets.commit(group, topic, queue_id, offset);
+        offsets.keep_finished(generation, group, topic, queue_id, Finished { offset, bits: "Ag==".to_owned() });
     }
 
     fn change_at_random(offsets: &ConsumerOffsetManager, seed: &mut u64) {
@@ -667,6 +681,8 @@ mod tests {
             7 if offset == 0 => offsets.clean_commits(topic),
             8 if offset == 0 => offsets.clean_topic(topic, std::slice::from_ref(group)),
             9 => _ = offsets.commit_in(Some(offset), group, topic, queue_id, offset),
+            10..13 => finish(offsets, group, topic, queue_id, offset),
+            13 if offset == 0 => offsets.forget_all_finished(),
             _ => _ = offsets.commit(group, topic, queue_id, offset),
         }
     }
@@ -689,6 +705,25 @@ mod tests {
                 assert_eq!(contents(&load(disk)), contents(offsets), "round {round}");
             }
         }
+    }
+
+    #[test]
+    fn the_record_of_a_new_owner_keeps_the_finished_messages_and_that_of_a_commit_or_reset_ends_them() {
+        let keeps = |change: fn(&ConsumerOffsetManager)| {
+            let (master, slave) = (load(&FaultFs::new()), load(&FaultFs::new()));
+            finish(&master, "G", "T", 0, 5);
+            slave.replace(poll(&master, &mut KnownProgress::default()).0);
+            change(&master);
+            slave.adopt("G", "T", 0, master.entry("G", "T", 0));
+            slave.finished("G", "T", 0).is_some()
+        };
+        assert!(keeps(|master| _ = master.take_queue("G", "T", 0)));
+        assert!(!keeps(|master| _ = master.commit("G", "T", 0, 4)));
+        assert!(!keeps(|master| master.reset("G", "T", 0, 5)));
+        assert!(!keeps(|master| {
+            master.reset("G", "T", 0, 5);
+            master.take_reset("G", "T", 0, 9);
+        }));
     }
 
     #[test]
