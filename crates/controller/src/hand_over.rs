@@ -27,16 +27,15 @@ impl Node {
         };
         let Some(master) = group.master.filter(is_fit) else { return };
         let master_address = group.master_address().unwrap_or_default();
-        let prepare = |address| self.consensus.peers.client.invoke(address, PREPARE_HAND_OVER, &(), &[], TIMEOUT);
+        let client = &self.consensus.peers.client;
+        let prepare = |address, timeout| client.invoke(address, PREPARE_HAND_OVER, &(), &[], timeout);
         // The slaves begin, so that the progress which the master passes on has the commits that they have forwarded.
         let slaves = group.replicas.iter().filter(|(id, _)| **id != master && is_fit(id));
-        let mut slaves = pin!(join_all(slaves.map(|(_, replica)| prepare(replica.address.as_str()))));
-        let are_slaves_late = tokio::time::timeout(HEAD_START, &mut slaves).await.is_err();
-        let master = prepare(master_address.as_str());
-        if are_slaves_late {
-            let _ = join(slaves, master).await;
+        let mut slaves = pin!(join_all(slaves.map(|(_, replica)| prepare(replica.address.as_str(), TIMEOUT))));
+        if tokio::time::timeout(HEAD_START, &mut slaves).await.is_ok() {
+            let _ = prepare(master_address.as_str(), TIMEOUT).await;
         } else {
-            let _ = master.await;
+            let _ = join(slaves, prepare(master_address.as_str(), TIMEOUT.saturating_sub(HEAD_START))).await;
         }
     }
 }
