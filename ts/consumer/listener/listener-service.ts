@@ -4,7 +4,7 @@ import { ClientStateError, toError } from '../../errors.js'
 import { CallPacer } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { pause, timers } from '../../timers.js'
+import { SOON, pause, timers } from '../../timers.js'
 import type { RateLimit } from '../config/rate-limit.js'
 import type { HeldMessages, ListenerState, ValueReader } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
@@ -192,8 +192,14 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     }
   }
 
+  /** Later, so that no listener runs in the middle of a rebalance. */
+  readmit(): void {
+    if (this.heldBack.length > 0) void SOON.then(() => this.#admitAgain())
+  }
+
   /** Whether a call may start with the messages of a queue. */
   protected admits(queue: HeldMessages): boolean {
+    if (queue.lock?.holds === false) return false
     return (this.#reservedFor ?? queue) === queue && this.gate.admits(queue.messageQueue.brokerName)
   }
 

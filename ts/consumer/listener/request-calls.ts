@@ -104,6 +104,11 @@ export class EventsAndRequests implements Arrivals {
     return this.#events.drainOthers(callers) ?? this.#requests.drainOthers(callers)
   }
 
+  readmit(): void {
+    this.#events.readmit()
+    this.#requests.readmit()
+  }
+
   async reserveFor(queue: HeldMessages): Promise<() => void> {
     const releases = await Promise.all([this.#events.reserveFor(queue), this.#requests.reserveFor(queue)])
     return () => releases.forEach(release => release())

@@ -119,10 +119,9 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   protected assign(worker: ListenerWorker<SerialQueue, Context>): boolean {
     const serialQueue = this.waiting.first!
     const { processQueue } = serialQueue
-    const isLost = processQueue.dropped || processQueue.lock?.holds === false
-    if (isLost || !this.admits(processQueue)) {
+    if (processQueue.dropped || !this.admits(processQueue)) {
       this.waiting.serve(true)
-      if (isLost) this.#end(serialQueue)
+      if (processQueue.dropped) this.#end(serialQueue)
       else this.heldBack.push(serialQueue)
       return false
     }

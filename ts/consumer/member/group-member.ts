@@ -12,7 +12,7 @@ import { MAX_TIMER_MS } from '../../options.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
+import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { Assignment } from '../queues/assignment.js'
 import { brokerRequests } from './broker-requests.js'
@@ -159,6 +159,7 @@ export class GroupMember {
       report,
       handOver: this.#handOver,
       isRunning: () => this.#running,
+      hasMaster: mq => this.#hasMaster(mq),
       createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)
     })
     offsets.verify = (mq, address) => this.assignment.verify(mq, address)
@@ -248,7 +249,10 @@ export class GroupMember {
         for (const reader of this.assignment.readers) if (reader.error !== undefined) reader.read()
         this.popping?.resume()
       },
-      persistConsumerOffset: () => this.offsets.persistAll(this.assignment.offsetKeys),
+      persistConsumerOffset: () => {
+        this.offsets.persistAll(this.assignment.offsetKeys)
+        this.assignment.forgetOldProgress()
+      },
       ...brokerRequests(this),
       status: this.status
     }
@@ -445,10 +449,17 @@ export class GroupMember {
     await endsWithin(this.config.mqClientApiTimeout, pinned)
   }
 
+  #hasMaster(mq: MessageQueue): boolean {
+    const { routes } = this.instance
+    const name = routes.brokerNameOf(mq)
+    const broker = routes.get(mq.topic)?.brokerDatas.find(({ brokerName }) => brokerName === name)
+    return broker?.brokerAddrs.has(MASTER_ID) === true
+  }
+
   #newHandOver(): HandOver {
     const { startOffset, config } = this
     if (this.#locks !== undefined) return new LockedHandOver(startOffset, this.#locks, config.consumeTimeout * 60_000)
-    if (this.#claims === undefined) return noHandOver(startOffset)
+    if (this.#claims === undefined) return noHandOver(startOffset, config.awaitTerminationMillisWhenShutdown)
     return new ClaimedHandOver(startOffset, this.#claims, config.awaitTerminationMillisWhenShutdown)
   }
 

@@ -197,7 +197,7 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     if (!broker.slave && (await this.verify(mq, broker.address)) === false) return false
     const entry = this.#unwritten(mq)
     if (entry === undefined) return true
-    const [{ offset }, generation] = [entry, this.generations.get(mq.key)]
+    const [offset, generation] = [this.noteSent(entry), this.generations.get(mq.key)]
     const expected = this.#expected.get(mq.key)
     const { finished } = entry
     const crashes = expected?.offset === offset ? expected.count : undefined

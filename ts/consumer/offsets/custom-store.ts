@@ -25,7 +25,7 @@ export class CustomOffsetStore extends OffsetStore {
   }
 
   async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
-    const snapshot = this.entriesOf(queueKeys).map(entry => ({ entry, offset: entry.offset }))
+    const snapshot = this.entriesOf(queueKeys).map(entry => ({ entry, offset: this.noteSent(entry) }))
     const write = this.#writes.then(() => this.#write(snapshot))
     this.#writes = Promise.allSettled([write])
     await write

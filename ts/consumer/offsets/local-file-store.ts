@@ -77,7 +77,9 @@ export class LocalFileOffsetStore extends OffsetStore {
   }
 
   async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
-    for (const { mq, offset } of this.entriesOf(queueKeys)) this.#stored.set(mq.key, { mq, offset })
+    for (const entry of this.entriesOf(queueKeys)) {
+      this.#stored.set(entry.mq.key, { mq: entry.mq, offset: this.noteSent(entry) })
+    }
     if (this.#stored.size > 0) await this.#save()
     return []
   }

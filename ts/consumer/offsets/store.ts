@@ -4,6 +4,9 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 
+/** Bounds `OffsetEntry.sent` where the periodic write is rare. */
+const MAX_SENT = 1_024
+
 /** What tells a message from another one that later has its offset. */
 export interface MessageIdentity {
   readonly offset: number
@@ -19,8 +22,11 @@ export interface OffsetEntry {
   frozen: boolean
   /** The last offset that was read from the store or acknowledged by it; −1 if none. */
   stored: number
-  /** The last offset that was sent with a pull, which the broker may have stored; −1 if none. */
-  sent: number
+  /**
+   * The latest offsets that were read from the store, or sent with a write or a pull, oldest first. The store may have
+   * any of them: a response may be lost, a stopping broker refuses the last ones, and a new master may lack them.
+   */
+  sent: number[]
   /** The later offsets whose messages are finished too, until they are stored for the queue's next owner. */
   finished?: readonly number[] | undefined
 }
@@ -83,14 +89,15 @@ export abstract class OffsetStore {
   /** Records that everything below `offset` is consumed. */
   update(mq: MessageQueue, offset: number, increaseOnly: boolean): void {
     const entry = this.table.get(mq.key)
-    if (entry === undefined) this.table.set(mq.key, { mq, offset, frozen: false, stored: -1, sent: -1 })
+    if (entry === undefined) this.table.set(mq.key, { mq, offset, frozen: false, stored: -1, sent: [] })
     else if (!entry.frozen && (!increaseOnly || offset > entry.offset)) entry.offset = offset
   }
 
   /** Sets an offset that the next write stores even if it is unchanged. */
   overwrite(mq: MessageQueue, offset: number): void {
-    if (this.table.get(mq.key)?.frozen !== true) this.remove(mq)
-    this.update(mq, offset, false)
+    const entry = this.table.get(mq.key)
+    if (entry?.frozen === true) return
+    this.table.set(mq.key, { mq, offset, frozen: false, stored: -1, sent: entry?.sent ?? [] })
   }
 
   /** Returns a function that raises a queue's offset, unless that has been overwritten or removed since this call. */
@@ -103,7 +110,7 @@ export abstract class OffsetStore {
 
   /** Sets an offset that stays until `remove`. */
   updateAndFreeze(mq: MessageQueue, offset: number): void {
-    this.table.set(mq.key, { mq, offset, frozen: true, stored: -1, sent: -1 })
+    this.table.set(mq.key, { mq, offset, frozen: true, stored: -1, sent: [] })
   }
 
   /**
@@ -125,13 +132,19 @@ export abstract class OffsetStore {
   /** The offset that a pull is to commit; −1 if there is none. */
   takeForPull(mq: MessageQueue): number {
     const entry = this.table.get(mq.key)
-    return entry === undefined ? -1 : (entry.sent = entry.offset)
+    return entry === undefined ? -1 : this.noteSent(entry)
+  }
+
+  /** Whether the store has acknowledged all that this member has finished in a queue. */
+  isStored(mq: MessageQueue): boolean {
+    const entry = this.table.get(mq.key)
+    return entry !== undefined && entry.stored === entry.offset && entry.finished === undefined
   }
 
   /** The offsets that the store can have if nobody else has written to it. */
   expectedInStore(mq: MessageQueue): number[] {
     const entry = this.table.get(mq.key)
-    return entry === undefined ? [] : [entry.stored, entry.sent]
+    return entry === undefined ? [] : [entry.stored, ...entry.sent]
   }
 
   remove(mq: MessageQueue): void {
@@ -157,7 +170,9 @@ export abstract class OffsetStore {
     // An offset that was set meanwhile is newer than the response.
     if (stored >= 0 && this.readFromMemory(mq) === known) {
       this.update(mq, stored, false)
-      this.table.get(mq.key)!.stored = stored
+      const entry = this.table.get(mq.key)!
+      entry.stored = stored
+      this.noteSent(entry)
     }
     return stored
   }
@@ -172,8 +187,9 @@ export abstract class OffsetStore {
     return this.flush(new Set([mq.key]))
   }
 
-  /** The periodic write. */
+  /** The periodic write. What the one before it has stored is on the replicas by now, so older offsets are forgotten. */
   persistAll(queueKeys: ReadonlySet<string>): void {
+    for (const entry of this.entriesOf(queueKeys)) entry.sent = entry.sent.filter(offset => offset >= entry.stored)
     void this.flush(queueKeys)
   }
 
@@ -196,6 +212,12 @@ export abstract class OffsetStore {
 
   /** The connection to a broker has closed. */
   disconnected?(): void
+
+  /** Notes that the store may have an entry's offset from now on, and returns that. */
+  protected noteSent({ sent, offset }: OffsetEntry): number {
+    if (sent.at(-1) !== offset && sent.push(offset) > MAX_SENT) sent.shift()
+    return offset
+  }
 
   protected entriesOf(queueKeys: ReadonlySet<string>): OffsetEntry[] {
     return [...queueKeys].flatMap(key => this.table.get(key) ?? [])

@@ -75,6 +75,8 @@ export interface Arrivals {
    * @returns undefined for any other caller
    */
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined
+  /** A queue has its lock again, or is dropped. Its messages may have been held back for lack of the lock. */
+  readmit?(): void
   /** Whether the application has paused a queue. */
   isPaused?(queue: ProcessQueue): boolean
   /** Whether it has paused all calls of its listener. */

@@ -3,19 +3,22 @@ import { ConfigError, TimeoutError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import { MAX_TIMER_MS } from '../../options.js'
-import { MAX_ABSENCE_MS } from '../../route/key-queues.js'
 import { pauseInBackground, timers } from '../../timers.js'
 import { Continuity } from './continuity.js'
 import type { HandOver, Others, Taking } from './hand-over.js'
 import { SHORT_DRAIN_MS } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
+import type { QueueLock } from './queue-locks.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
 /** The retry delay after a failed lookup of the start offset. */
 const RETRY_MS = 1_000
 
-/** After a lost lock is regained, a listener call gets this long to finish; otherwise its messages are redelivered. */
-const REGAIN_DRAIN_MS = 1_000
+/**
+ * How long a member keeps its progress in a queue whose master is back, while the queue is assigned to another member.
+ * The members agree on their shares much sooner.
+ */
+const KEEP_MS = 30_000
 
 /** A queue that is assigned to this member and waits for its lock or its start offset. */
 export interface PendingQueue {
@@ -26,18 +29,36 @@ export interface PendingQueue {
   resetTo?: number
 }
 
-/** A reader that lost its lock, and the offsets that the store has if no other member has consumed the queue since. */
+interface Pending extends PendingQueue {
+  /** Set if the queue has only lost its lock. The reader keeps its messages, and its running calls go on. */
+  readonly interrupted: Interrupted | undefined
+}
+
 interface Interrupted {
   readonly reader: QueueReader
+  /** See `OffsetStore.expectedInStore`. */
   readonly expectedOffsets: readonly number[]
 }
 
-/** How far this member had come in a queue that it has given up, without being able to store that. */
-interface Unstored {
+/** A queue whose last calls are awaited, or whose offset is being stored. */
+interface Leaving {
+  readonly reader: QueueReader
+  readonly left: Promise<void>
+  /** Whether a reset has voided the reader's progress. */
+  wasReset: boolean
+}
+
+/** How far this member had come in a queue that it has given up, while no broker is known to have that. */
+interface Progress {
+  readonly mq: MessageQueue
   readonly offset: number
+  /** See `ReaderStart.finished`. */
+  readonly finished: readonly number[]
+  /** See `OffsetStore.expectedInStore`. */
   readonly expectedOffsets: readonly number[]
   readonly continuity: Continuity
-  readonly untilMs: number
+  /** Undefined while the queue has no master. */
+  untilMs?: number | undefined
 }
 
 /** What an assignment needs of its member. */
@@ -56,6 +77,8 @@ export interface AssignmentContext {
   readonly report: ErrorReporter
   /** False once the member is shutting down; it then only releases queues. */
   isRunning(): boolean
+  /** Whether the route of the queue's topic has the queue's master. */
+  hasMaster(mq: MessageQueue): boolean
   createReader(mq: MessageQueue, start: ReaderStart): QueueReader
 }
 
@@ -66,9 +89,8 @@ export class Assignment {
   readonly #context: AssignmentContext
   readonly #readers = new Map<string, QueueReader>()
   /** Queues waiting for their start offset. Removing an entry cancels its assignment. */
-  readonly #pending = new Map<string, PendingQueue>()
-  /** Queues whose last calls are awaited, or whose offset is being stored. */
-  readonly #leaving = new Map<string, { readonly reader: QueueReader; readonly left: Promise<void> }>()
+  readonly #pending = new Map<string, Pending>()
+  readonly #leaving = new Map<string, Leaving>()
   /** Writes of offsets that a seek or a reset has moved. */
   readonly #moves = new Set<Promise<void>>()
   /** The keys of each topic's assigned queues. Every reader and pending queue is among them. */
@@ -78,7 +100,7 @@ export class Assignment {
   /** What a broadcasting member last read of the queues that it gave up. Their topic may be recreated before they return. */
   readonly #formerQueues = new Map<string, Continuity>()
   /** A master that restarts takes its queues out of the route before their offsets can be stored. */
-  readonly #unstored = new Map<string, Unstored>()
+  readonly #unstored = new Map<string, Progress>()
   #closed = false
 
   constructor(context: AssignmentContext) {
@@ -146,7 +168,7 @@ export class Assignment {
         this.#revoke(reader)
         changed = true
       }
-      if (!wanted.has(key) && this.#pending.delete(key)) changed = true
+      if (!wanted.has(key) && this.#cancel(key)) changed = true
     }
     this.#shares.set(topic, wanted)
     // A member that shuts down only releases queues.
@@ -161,7 +183,7 @@ export class Assignment {
 
   /** Continues from another offset at the application's request; false if the queue is not assigned to this member. */
   seek(mq: MessageQueue, offset: number): boolean {
-    if (!this.#readers.has(mq.key) && !this.#pending.delete(mq.key)) return false
+    if (!this.#readers.has(mq.key) && !this.#cancel(mq.key)) return false
     this.#restart(mq, offset, !this.#context.explicitCommit)
     return true
   }
@@ -174,6 +196,9 @@ export class Assignment {
    */
   reset(mq: MessageQueue, offset: number): boolean {
     const pending = this.#pending.get(mq.key)
+    const leaving = this.#leaving.get(mq.key)
+    if (leaving !== undefined) leaving.wasReset = true
+    this.#unstored.delete(mq.key)
     if (this.#readers.has(mq.key)) this.#restart(mq, offset, true)
     else if (pending !== undefined) pending.resetTo = offset
     else if (this.offsetKeys.has(mq.key)) this.#context.offsets.updateAndFreeze(mq, offset)
@@ -191,18 +216,10 @@ export class Assignment {
     if (!this.#context.explicitCommit) this.#context.offsets.update(mq, offset, true)
   }
 
-  /** The lock on a queue is lost: nothing more is consumed or stored until it is acquired again. */
+  /** The lock on a queue is lost: no call starts, and nothing is read or stored, until it is acquired again. */
   lost(mq: MessageQueue): void {
     const reader = this.#readers.get(mq.key)
-    if (reader === undefined) return
-    const { offsets } = this.#context
-    const expectedOffsets = offsets.expectedInStore(mq)
-    // A lock also ends with its connection, and the queue may then leave the route before it is locked again.
-    if (reader.processQueue.lock !== undefined) this.#keepIfUnstored(reader)
-    reader.drop()
-    this.#readers.delete(mq.key)
-    offsets.remove(mq)
-    void this.#acquire(mq, 'unknown', { reader, expectedOffsets })
+    if (reader !== undefined) this.#takeAgain(reader)
   }
 
   /**
@@ -210,14 +227,25 @@ export class Assignment {
    * it, because taking turns would let neither commit.
    */
   superseded(mq: MessageQueue): void {
-    if (!this.#readers.has(mq.key)) return
+    const reader = this.#readers.get(mq.key)
+    if (reader === undefined) return
     const count = (this.#superseded.get(mq.key) ?? 0) + 1
     this.#superseded.set(mq.key, count)
-    this.lost(mq)
+    abandon(reader)
+    this.#takeAgain(reader)
     if (count === 1) return
     const text =
       'another member reads this queue too; give all members the same allocation strategy and distinct client ids'
     this.#context.report(new ConfigError(text), `reading ${mq.toString()}`)
+  }
+
+  /** Called periodically. Progress is kept for as long as its queue has no master. */
+  forgetOldProgress(): void {
+    const nowMs = timers.now()
+    for (const [key, progress] of this.#unstored) {
+      progress.untilMs = this.#context.hasMaster(progress.mq) ? (progress.untilMs ?? nowMs + KEEP_MS) : undefined
+      if (nowMs >= (progress.untilMs ?? Infinity)) this.#unstored.delete(key)
+    }
   }
 
   /** Queues may change hands now. @param members the new list, if it is known */
@@ -240,7 +268,7 @@ export class Assignment {
   /** Gives up each queue as soon as its own calls have ended. Only {@link close} ends the wait for them. */
   releaseAll(): void {
     const { explicitCommit, handOver, offsets } = this.#context
-    this.#pending.clear()
+    for (const key of this.#pending.keys()) this.#cancel(key)
     for (const reader of this.readers) {
       const { messageQueue, processQueue, consumedOffset } = reader
       // An application may commit what it has acknowledged until its last loop has ended.
@@ -253,6 +281,7 @@ export class Assignment {
   /** Stores the offsets and stops all readers. */
   async close(): Promise<void> {
     this.#closed = true
+    for (const { interrupted } of this.#pending.values()) if (interrupted !== undefined) abandon(interrupted.reader)
     this.#pending.clear()
     const leaving = [...this.#leaving.values()].filter(({ reader }) => reader.processQueue.offsetReleased)
     for (const reader of this.committable) this.#passOnFinished(reader)
@@ -263,9 +292,29 @@ export class Assignment {
     this.#readers.clear()
   }
 
+  #takeAgain(reader: QueueReader): void {
+    const { messageQueue: mq } = reader
+    const { offsets } = this.#context
+    const expectedOffsets = offsets.expectedInStore(mq)
+    this.#readers.delete(mq.key)
+    offsets.remove(mq)
+    void this.#acquire(mq, 'unknown', { reader, expectedOffsets })
+  }
+
+  /** Stops taking a queue; false if it was not pending. */
+  #cancel(key: string): boolean {
+    const pending = this.#pending.get(key)
+    if (pending === undefined) return false
+    this.#pending.delete(key)
+    const { interrupted, resetTo } = pending
+    if (interrupted === undefined) return true
+    const leaving = this.#startLeaving(interrupted.reader, this.#drainTimeoutMs, interrupted.expectedOffsets)
+    leaving.wasReset = resetTo !== undefined
+    return true
+  }
+
   /** Releases a queue: listener calls may finish, then its offset is stored. */
   #revoke(reader: QueueReader, drainTimeoutMs = this.#drainTimeoutMs): void {
-    reader.drop()
     this.#readers.delete(reader.messageQueue.key)
     if (this.#context.isBroadcasting) this.#formerQueues.set(reader.messageQueue.key, reader.continuity)
     this.#startLeaving(reader, drainTimeoutMs)
@@ -281,21 +330,28 @@ export class Assignment {
     return this.isExclusive && (this.#superseded.get(mq.key) ?? 0) < 2
   }
 
-  #startLeaving(reader: QueueReader, drainTimeoutMs: number): void {
+  /** @param expectedOffsets those of an interrupted reader */
+  #startLeaving(reader: QueueReader, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Leaving {
     const { key } = reader.messageQueue
-    const left = this.#leave(reader, drainTimeoutMs).finally(() => {
+    const left = this.#leave(reader, drainTimeoutMs, expectedOffsets).finally(() => {
       if (this.#leaving.get(key)?.reader === reader) this.#leaving.delete(key)
     })
-    this.#leaving.set(key, { reader, left })
+    const leaving = { reader, left, wasReset: false }
+    this.#leaving.set(key, leaving)
+    return leaving
   }
 
-  async #leave(reader: QueueReader, drainTimeoutMs: number): Promise<void> {
+  async #leave(reader: QueueReader, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Promise<void> {
     const { messageQueue, processQueue } = reader
     const { offsets, handOver } = this.#context
+    // A master that stops may still acknowledge a commit, but forgets what is finished beyond the offset.
+    const hadMaster = this.#context.hasMaster(messageQueue)
+    reader.drop()
     const isAwaited = this.#isOnlyReaderOf(messageQueue) && !processQueue.offsetReleased
     if (isAwaited) handOver.finishing?.(messageQueue, processQueue.isBusy)
     await processQueue.drain(drainTimeoutMs)
     const isOurs = mayCommit(reader)
+    const wasAbandoned = processQueue.offsetReleased
     processQueue.offsetReleased = true
     // The shutdown stores all offsets itself.
     if (this.#closed) return
@@ -305,8 +361,10 @@ export class Assignment {
       offsets.release?.([messageQueue.key])
       await offsets.persist(messageQueue)
     }
-    this.#keepIfUnstored(reader)
-    if (!this.#readers.has(messageQueue.key)) await this.#release(messageQueue)
+    if (this.#readers.has(messageQueue.key)) return
+    const isVoid = wasAbandoned || this.#leaving.get(messageQueue.key)?.wasReset !== false
+    if (!isVoid && !(hadMaster && offsets.isStored(messageQueue))) this.#keepProgress(reader, expectedOffsets)
+    await this.#release(messageQueue)
   }
 
   #reportUnfinished({ processQueue: { userQueue, minOffset } }: QueueReader, drainTimeoutMs: number): void {
@@ -322,27 +380,23 @@ export class Assignment {
     if (skipsFinished) offsets.passOn(messageQueue, processQueue.finishedAhead)
   }
 
-  #keepIfUnstored({ messageQueue, continuity }: QueueReader): void {
+  /** An application that commits by itself may count on getting again what it has not committed. */
+  #keepProgress(reader: QueueReader, expected: readonly number[] | undefined): void {
+    const { messageQueue: mq, processQueue, continuity } = reader
     const { offsets, explicitCommit } = this.#context
-    const offset = offsets.readFromMemory(messageQueue)
-    const expectedOffsets = offsets.expectedInStore(messageQueue)
-    const isStored = expectedOffsets.every(stored => stored >= offset)
-    if (isStored || explicitCommit || continuity.topicWasMissing) return
-    continuity.requireCheck()
-    this.#unstored.set(messageQueue.key, {
-      offset,
-      expectedOffsets,
-      continuity,
-      untilMs: timers.now() + MAX_ABSENCE_MS
-    })
+    const offset = explicitCommit ? offsets.readFromMemory(mq) : reader.consumedOffset
+    if (offset < 0 || continuity.topicWasMissing) return
+    const finished = explicitCommit ? [] : processQueue.finishedAhead
+    const expectedOffsets = expected ?? offsets.expectedInStore(mq)
+    this.#unstored.set(mq.key, { mq, offset, finished, expectedOffsets, continuity })
   }
 
-  /** This member's own progress, if the queue has soon come back to it, and nobody else has consumed it. */
-  #unstoredOf(mq: MessageQueue, stored: number): Unstored | undefined {
-    const unstored = this.#unstored.get(mq.key)
-    if (unstored === undefined || timers.now() >= unstored.untilMs) return undefined
-    if (this.#context.handOver.lockOf?.(mq)?.contested === true) return undefined
-    return unstored.expectedOffsets.includes(stored) ? unstored : undefined
+  /**
+   * Whether this member's own progress still counts, because nobody else has consumed the queue or moved its offset.
+   * After another member has replayed older messages, skipping to that progress would break the order.
+   */
+  #isUntouched(mq: MessageQueue, stored: number, expectedOffsets: readonly number[]): boolean {
+    return expectedOffsets.includes(stored) && this.#context.handOver.lockOf?.(mq)?.contested !== true
   }
 
   async #release(mq: MessageQueue): Promise<void> {
@@ -352,7 +406,7 @@ export class Assignment {
 
   async #acquire(mq: MessageQueue, others: Others, interrupted?: Interrupted): Promise<void> {
     const { handOver, offsets, report } = this.#context
-    const pending: PendingQueue = { mq }
+    const pending: Pending = { mq, interrupted }
     const taking: Taking = {
       others,
       isExclusive: this.#isOnlyReaderOf(mq),
@@ -365,10 +419,9 @@ export class Assignment {
     while (isWanted()) {
       try {
         const offset = await handOver.take(mq, taking, isWanted)
-        await interrupted?.reader.processQueue.drain(REGAIN_DRAIN_MS)
         const lostLock = handOver.lockOf !== undefined && handOver.lockOf(mq)?.holds !== true
         if (!isWanted() || lostLock) continue
-        this.#acquired(pending, offset, interrupted)
+        this.#acquired(pending, offset)
         return
       } catch (error) {
         if (!isWanted()) break
@@ -377,33 +430,38 @@ export class Assignment {
         await pauseInBackground(RETRY_MS)
       }
     }
-    if (interrupted !== undefined) abandon(interrupted.reader)
+    // A lock that was granted after the release of an interrupted reader needs a release too.
+    await this.#leaving.get(mq.key)?.left
     if (this.#closed || this.#pending.has(mq.key) || this.#readers.has(mq.key) || this.#leaving.has(mq.key)) return
-    if (interrupted === undefined) await this.#release(mq)
-    else this.#startLeaving(interrupted.reader, this.#drainTimeoutMs)
+    await this.#release(mq)
   }
 
-  #acquired({ mq, resetTo }: PendingQueue, stored: number, interrupted: Interrupted | undefined): void {
-    const { offsets, handOver, explicitCommit } = this.#context
+  #acquired({ mq, resetTo, interrupted }: Pending, stored: number): void {
+    const { offsets, handOver, explicitCommit, skipsFinished } = this.#context
     const previous = interrupted?.reader
     this.#pending.delete(mq.key)
-    const passedOn = offsets.takePassedOn?.(mq)
-    if (resetTo !== undefined) {
-      this.#restart(mq, resetTo, true, previous)
-      return
+    const passedOn = offsets.takePassedOn?.(mq) ?? []
+    if (resetTo !== undefined) return this.#restart(mq, resetTo, true, previous)
+    if (interrupted?.reader.processQueue.dropped === false) {
+      const isUntouched = this.#isUntouched(mq, stored, interrupted.expectedOffsets)
+      if (isUntouched) return this.#resume(interrupted.reader, handOver.lockOf!(mq)!)
     }
-    // After another member has replayed older messages, skipping to our unstored progress would break the order.
-    const isUntouched =
-      interrupted?.expectedOffsets.includes(stored) === true && handOver.lockOf?.(mq)?.contested === false
-    const unstored = this.#unstoredOf(mq, stored)
-    const offset = isUntouched ? interrupted.reader.consumedOffset : (unstored?.offset ?? stored)
+    const unstored = this.#unstored.get(mq.key)
+    const own = unstored && this.#isUntouched(mq, stored, unstored.expectedOffsets) ? unstored : undefined
+    const offset = own?.offset ?? stored
     const isNewGroup = offsets.readFromMemory(mq) < 0
     // Recorded now, so that the next owner continues here if nothing is consumed until then.
-    if (!explicitCommit) offsets.update(mq, offset, false)
-    const continuity =
-      (previous ?? unstored)?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
-    const finished = this.#context.skipsFinished ? passedOn : undefined
+    if (!explicitCommit || own !== undefined) offsets.update(mq, offset, false)
+    const continuity = (previous ?? own)?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
+    const finished = [...(own?.finished ?? []), ...(skipsFinished ? passedOn : [])]
     this.#startReader(mq, { offset, isNewGroup, continuity, finished }, previous)
+  }
+
+  #resume(reader: QueueReader, lock: QueueLock): void {
+    const { messageQueue: mq } = reader
+    this.#context.offsets.update(mq, reader.consumedOffset, false)
+    this.#readers.set(mq.key, reader)
+    reader.resume(lock)
   }
 
   /** A queue may have been replaced while this member was stopped. */

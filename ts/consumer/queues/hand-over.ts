@@ -63,9 +63,13 @@ export interface HandOver {
   membersAre?(members: readonly string[]): void
 }
 
-/** A broadcasting member shares its queues with nobody. */
-export function noHandOver(startOffset: StartOffset): HandOver {
-  return { drainTimeoutMs: SHORT_DRAIN_MS, take: mq => startOffset.find(mq) }
+/** A broadcasting member shares its queues with nobody, but gets them back when their master has restarted. */
+export function noHandOver(startOffset: StartOffset, drainTimeoutMs: number): HandOver {
+  return { drainTimeoutMs: withinBounds(drainTimeoutMs), take: mq => startOffset.find(mq) }
+}
+
+function withinBounds(drainTimeoutMs: number): number {
+  return Math.min(Math.max(drainTimeoutMs, SHORT_DRAIN_MS), MAX_TIMER_MS)
 }
 
 /**
@@ -82,7 +86,7 @@ export class ClaimedHandOver implements HandOver {
   constructor(startOffset: StartOffset, claims: QueueClaims, drainTimeoutMs: number) {
     this.#startOffset = startOffset
     this.#claims = claims
-    this.drainTimeoutMs = Math.min(Math.max(drainTimeoutMs, SHORT_DRAIN_MS), MAX_TIMER_MS)
+    this.drainTimeoutMs = withinBounds(drainTimeoutMs)
   }
 
   async take(mq: MessageQueue, { others, isExclusive }: Taking, isWanted: () => boolean): Promise<number> {

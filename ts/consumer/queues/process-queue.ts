@@ -120,10 +120,10 @@ export class ProcessQueue {
     return finished.filter(offset => offset > this.minOffset)
   }
 
-  /** Takes the offsets that the queue's former owner has finished beyond its last commit, in ascending order. */
+  /** Takes the offsets that the queue's former reader has finished beyond its last commit. */
   inherit(finished: readonly number[]): void {
-    this.#inherited = new Set(finished)
-    this.#lastInherited = finished.at(-1) ?? -1
+    this.#inherited = finished.length === 0 ? undefined : new Set(finished)
+    this.#lastInherited = highestOf(finished)
   }
 
   /** Leaves out the messages that the former owner has finished. */
@@ -347,6 +347,11 @@ export class ProcessQueue {
     this.#head = 0
     this.#tail = to
   }
+}
+
+/** −1 if there is none. A list may be too long for the arguments of `Math.max`. */
+function highestOf(offsets: readonly number[]): number {
+  return offsets.reduce((highest, offset) => Math.max(highest, offset), -1)
 }
 
 /** Whether each offset is above the one before it, and the first is above `previous`. */

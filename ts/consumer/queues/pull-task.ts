@@ -30,6 +30,7 @@ import type { MemoryLimit } from './memory-limit.js'
 import { PROBE_ROOM_BYTES, probeFields, pullFields } from './pull-request.js'
 import type { Thresholds } from './pull-size.js'
 import { pullSizeOf } from './pull-size.js'
+import type { QueueLock } from './queue-locks.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
 /** The default timeout of a pull. */
@@ -141,6 +142,14 @@ export class PullTask implements QueueReader {
     this.#context.memoryLimit.stopWaiting(this)
     this.processQueue.drop()
     timers.clearTimeout(this.#timer)
+    this.#context.arrivals.readmit?.()
+  }
+
+  resume(lock: QueueLock): void {
+    this.processQueue.lock = lock
+    this.continuity.wasDisconnected = true
+    this.#context.arrivals.readmit?.()
+    this.read()
   }
 
   /** Pulls now, unless flow control applies, and continues the loop. */
@@ -269,8 +278,10 @@ export class PullTask implements QueueReader {
     return round === this.#round && !this.#isStopped()
   }
 
+  /** A pull commits an offset, so none is sent without the lock. */
   #isStopped(): boolean {
-    return this.processQueue.dropped || !this.#context.isRunning()
+    const { dropped, lock } = this.processQueue
+    return dropped || lock?.holds === false || !this.#context.isRunning()
   }
 
   #isBlocked(): boolean {

@@ -1,6 +1,7 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Continuity } from './continuity.js'
 import type { ProcessQueue } from './process-queue.js'
+import type { QueueLock } from './queue-locks.js'
 
 /** Reads one queue and passes its messages on. */
 export interface QueueReader {
@@ -24,6 +25,8 @@ export interface QueueReader {
    * @throws the errors of a request
    */
   verify(address: string): Promise<boolean>
+  /** Goes on with the messages that it has, and reads further, after its lost lock was replaced by this one. */
+  resume(lock: QueueLock): void
   /** Stops reading for good. */
   drop(): void
 }
@@ -33,7 +36,7 @@ export interface ReaderStart {
   readonly offset: number
   /** The group has no stored offset, so messages that have already expired are no loss to it. */
   readonly isNewGroup?: boolean
-  /** The later offsets whose messages the queue's former owner has finished, in ascending order. */
+  /** The later offsets whose messages the queue's former reader has finished, in no order. */
   readonly finished?: readonly number[] | undefined
   /** That of the previous reader, if this one continues its work. */
   readonly continuity?: Continuity | undefined
