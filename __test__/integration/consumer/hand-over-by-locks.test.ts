@@ -11,31 +11,38 @@ import { type LinkedServer, startBehindLink } from '../../support/servers/linked
 const RESPONSE_FLAG = 1
 const DENIAL = { code: ResponseCode.NO_PERMISSION, remark: 'denied', flag: RESPONSE_FLAG, body: Buffer.alloc(0) }
 
-function without(frame: NativeFrame, name: string): Buffer {
-  const { [name]: _hidden, ...extFields } = frame.extFields
+function without(frame: NativeFrame, ...names: string[]): Buffer {
+  const extFields = Object.fromEntries(Object.entries(frame.extFields).filter(([name]) => !names.includes(name)))
   return encodeFrame({ ...frame, extFields })
 }
 
-async function startWithoutClaims(deniesLocks: boolean): Promise<LinkedServer> {
+/** @param hidden further fields of requests that it does not know */
+async function startWithoutClaims(deniesLocks: boolean, ...hidden: string[]): Promise<LinkedServer> {
   const server = await startBehindLink({})
   server.onBrokerConnection(({ up, down }) => {
     down.onBytes = frameReader(frame => down.pass(without(frame, 'keepsClaims')))
     up.onBytes = frameReader(frame => {
       const isDenied = deniesLocks && frame.code === RequestCode.LOCK_BATCH_MQ
       if (isDenied) down.pass(encodeFrame({ ...frame, ...DENIAL }))
-      else up.pass(without(frame, 'claim'))
+      else up.pass(without(frame, 'claim', ...hidden))
     })
   })
   return server
 }
 
-describe('a hand-over by locks', { concurrency: true }, () => {
-  let server: LinkedServer
-  before(async () => (server = await startWithoutClaims(false)))
-  after(() => server[Symbol.asyncDispose]())
+for (const hidden of [[], ['take']]) {
+  describe(
+    `a hand-over by locks, ${hidden.length === 0 ? 'with' : 'without'} generations`,
+    { concurrency: true },
+    () => {
+      let server: LinkedServer
+      before(async () => (server = await startWithoutClaims(false, ...hidden)))
+      after(() => server[Symbol.asyncDispose]())
 
-  handOverChecks(() => server.nameServerAddress)
-})
+      handOverChecks(() => server.nameServerAddress)
+    }
+  )
+}
 
 it('a member reports a denied claim once, and hands over without claims', async t => {
   const server = await startWithoutClaims(true)

@@ -149,6 +149,25 @@ export function handOverChecks(nameServer: () => string): void {
     assert.deepEqual(stage.calls, ['b slow', 'b quick', 'a later'])
   })
 
+  for (const event of ['joins', 'shuts down'] as const) {
+    it(`no message of a key that was ahead of another is repeated when a member ${event}`, async t => {
+      const stage = await Stage.open(t, nameServer())
+      const options = { orderly: 'orderingKey' } as const
+      await stage.send(['slow', 'gap'], 0, 'late')
+      await stage.send(['ahead'], 0, 'early')
+      await stage.send(['behind'], 0, 'late')
+      const former = await stage.join('b', options)
+      await stage.called('b ahead')
+      if (event === 'shuts down') void former.shutdown()
+      await stage.join('a', options)
+      await stage.revokedFrom(former)
+      await stage.send(['last'], 0, 'early')
+      stage.finish('slow')
+      await Promise.all([stage.called('a behind'), stage.called('a last')])
+      assert.deepEqual(stage.calls.map(call => call.slice(2)).sort(), ['ahead', 'behind', 'gap', 'last', 'slow'])
+    })
+  }
+
   it('a copy for the retry topic does not become a dead letter while the next owner waits', async t => {
     const stage = await Stage.open(t, nameServer())
     await stage.join('b')

@@ -109,7 +109,11 @@ export class ConsumeConcurrentlyService
       if (!processQueue.dropped) this.heldBack.push(pulled)
       return false
     }
-    const next = messages.peek(this.batchSize)
+    const next = this.due(messages.peek(this.batchSize), processQueue)
+    if (next.length === 0) {
+      this.waiting.shift()
+      return false
+    }
     const batch = this.readable(next, pulled)
     if (batch === undefined) return false
     messages.skip(next.length)
@@ -118,7 +122,7 @@ export class ConsumeConcurrentlyService
   }
 
   newContext(mq: MessageQueue): ConsumeConcurrentlyContext {
-    return new ConsumeConcurrentlyContext(mq, this.inFlight.signal)
+    return new ConsumeConcurrentlyContext(mq, this.callSignal)
   }
 
   /** `ConsumeMessageConcurrentlyService.java#processConsumeResult`. A call that has timed out was settled then. */

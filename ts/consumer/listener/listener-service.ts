@@ -9,6 +9,7 @@ import type { RateLimit } from '../config/rate-limit.js'
 import type { HeldMessages, ListenerState, ValueReader } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
+import type { ProcessQueue } from '../queues/process-queue.js'
 import { CallGate } from './call-gate.js'
 import type { CallContext } from './call-signals.js'
 import { isOwnAbort, timeoutOf } from './call-signals.js'
@@ -19,8 +20,8 @@ import { Rotation } from '../queues/rotation.js'
 import type { Source } from './worker.js'
 import { ListenerWorker } from './worker.js'
 
-/** A reservation follows a crash, which is too rare to be worth a notification from every call. */
-const RESERVATION_CHECK_MS = 20
+/** Reservations follow a crash, and gaps a hand-over. Both are too rare to be worth a notification from every call. */
+const CHECK_MS = 20
 
 /** The queue whose call runs alone. A crash ends all consumers of a process, so they take turns. */
 let loneQueue: HeldMessages | undefined
@@ -75,6 +76,8 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   readonly #options: ListenerServiceOptions<Context>
   readonly #pacer = new CallPacer()
   readonly #delays = new Set<NodeJS.Timeout>()
+  /** The queues whose gaps are being finished, with the end of that. */
+  readonly #finishing = new Map<ProcessQueue, Promise<void>>()
   /** One timer finds the timed-out calls of all workers. */
   #timeoutCheck: NodeJS.Timeout | undefined
   #awaitsTurn = false
@@ -90,10 +93,10 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     this.workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.idle = [...this.workers]
     this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, () => this.#goOn())
-    const { signal } = this.inFlight
+    const { signal, drainedSignal: drained } = this.inFlight
     this.gate = options.gate ?? new CallGate()
     this.gate.watch(() => this.#admitAgain(), signal)
-    registerConsumer(signal, { gate: this.gate, drained: this.inFlight.drainedSignal })
+    for (const each of [signal, drained]) registerConsumer(each, { gate: this.gate, drained })
     options.watchGroup?.(signal)
   }
 
@@ -157,16 +160,61 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.stopped = true
-    this.waiting.clear()
+    for (const source of this.waiting.clear()) if (source.processQueue.gapsEnd !== undefined) this.waiting.push(source)
     this.heldBack = []
     for (const timer of this.#delays) this.cancel(timer)
-    this.limiter?.stop()
+    const gaps = this.#finishing.size === 0 ? undefined : Promise.all(this.#finishing.values())
     // Calls still time out meanwhile, so that one that hangs does not use up the deadline.
-    return this.inFlight.drain(deadlineMs, signal).finally(() => timers.clearTimeout(this.#timeoutCheck))
+    return this.inFlight.drain(deadlineMs, signal, gaps).finally(() => {
+      this.#leaveGaps()
+      this.waiting.clear()
+      this.limiter?.stop()
+      timers.clearTimeout(this.#timeoutCheck)
+    })
   }
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
-    return this.inFlight.drainOthers(callers)
+    const othersFinished = this.inFlight.drainOthers(callers)
+    // The gaps may wait for the caller's own message, and no call may start once its shutdown has resolved.
+    if (othersFinished !== undefined) this.#leaveGaps()
+    return othersFinished
+  }
+
+  finishGaps(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined {
+    if (this.stopped || queue.gapsEnd !== undefined) return this.#finishing.get(queue)
+    if (timeoutMs === 0 || queue.dropped || !this.admits(queue)) return undefined
+    const running = this.workers.flatMap(({ source, messages }) => (source?.processQueue === queue ? messages : []))
+    queue.gapsEnd = queue.endOfGaps(running.map(message => message.queueOffsetNumber))
+    if (queue.gapsEnd === undefined) return undefined
+    const finished = this.#awaitGaps(queue, timers.now() + timeoutMs).finally(() => this.#finishing.delete(queue))
+    this.#finishing.set(queue, finished)
+    return finished
+  }
+
+  async #awaitGaps(queue: ProcessQueue, endMs: number): Promise<void> {
+    const hasGaps = (): boolean => queue.messageCount > 0 && queue.minOffset < queue.gapsEnd!
+    const mayGoOn = (): boolean => !queue.dropped && this.admits(queue) && timers.now() < endMs
+    while (hasGaps() && mayGoOn() && this.hasWorkIn(queue)) await pause(CHECK_MS)
+    queue.drop()
+  }
+
+  #leaveGaps(): void {
+    for (const queue of this.#finishing.keys()) queue.drop()
+  }
+
+  /** Whether a call for the queue runs, or will start. An orderly listener may also leave messages uncommitted. */
+  protected hasWorkIn(queue: ProcessQueue): boolean {
+    return queue.isBusy || this.waiting.toArray().some(({ processQueue }) => processQueue === queue)
+  }
+
+  /** The `signal` of a call that starts now. One that finishes a gap during the shutdown must not be aborted at once. */
+  protected get callSignal(): AbortSignal {
+    return this.stopped ? this.inFlight.drainedSignal : this.inFlight.signal
+  }
+
+  /** Those of a queue's next messages that may start. Once there are none, its later ones may not either. */
+  protected due(next: MessageExt[], { gapsEnd }: HeldMessages): MessageExt[] {
+    return gapsEnd === undefined ? next : next.filter(message => message.queueOffsetNumber < gapsEnd)
   }
 
   listenerState(): ListenerState {
@@ -183,7 +231,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
       this.idle.length === this.workers.length &&
       this.admits(queue) &&
       this.limiter?.available() !== 0
-    while (!isReady() && !queue.dropped && !this.stopped) await pause(RESERVATION_CHECK_MS)
+    while (!isReady() && !queue.dropped && !this.stopped) await pause(CHECK_MS)
     loneQueue ??= queue
     return () => {
       if (loneQueue === queue) loneQueue = undefined

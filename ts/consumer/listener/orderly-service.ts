@@ -71,7 +71,7 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
   }
 
   newContext(mq: MessageQueue): ConsumeOrderlyContext {
-    return new ConsumeOrderlyContext(mq, this.inFlight.signal)
+    return new ConsumeOrderlyContext(mq, this.callSignal)
   }
 
   protected override onlySerialQueueIdOf({ messageQueue }: HeldMessages): string | undefined {

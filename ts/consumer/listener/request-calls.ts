@@ -4,6 +4,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageList } from '../../message/message-list.js'
 import type { Arrivals, HeldMessages, ListenerState } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
+import type { ProcessQueue } from '../queues/process-queue.js'
 import type { ConsumeServiceOptions, ConcurrentWorker } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import type { ConsumeOrderlyService } from './orderly-service.js'
@@ -102,6 +103,11 @@ export class EventsAndRequests implements Arrivals {
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
     return this.#events.drainOthers(callers) ?? this.#requests.drainOthers(callers)
+  }
+
+  /** Requests are finished at their start, so they leave gaps among the events. */
+  finishGaps(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined {
+    return this.#events.finishGaps(queue, timeoutMs)
   }
 
   readmit(): void {

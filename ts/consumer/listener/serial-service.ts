@@ -6,6 +6,7 @@ import type { MessageList } from '../../message/message-list.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { CallContext } from './call-signals.js'
+import type { ProcessQueue } from '../queues/process-queue.js'
 import type { Lane } from '../queues/rotation.js'
 import { Rotation } from '../queues/rotation.js'
 import { SerialQueue } from './serial-queue.js'
@@ -41,6 +42,8 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   readonly #options: SerialServiceOptions<Context>
   /** The non-empty serial queues, by {@link SerialQueue.id}. */
   readonly #serialQueues = new Map<string, SerialQueue>()
+  /** Those that wait for a retry. */
+  readonly #pausing = new Set<SerialQueue>()
   /** A turn is one response. */
   readonly #unsorted = new Rotation<Unsorted>()
 
@@ -125,13 +128,27 @@ export abstract class SerialService<Context extends CallContext> extends Listene
       else this.heldBack.push(serialQueue)
       return false
     }
-    const next = serialQueue.peek(this.batchSize)
+    const next = this.due(serialQueue.peek(this.batchSize), processQueue)
+    if (next.length === 0) {
+      this.#end(this.waiting.shift())
+      return false
+    }
     const batch = this.readable(next, serialQueue)
     if (batch === undefined) return false
     this.waiting.serve(true)
     serialQueue.take(next.length, batch)
     if (batch.length === 0) this.schedule(serialQueue)
     return this.begin(worker, serialQueue, batch)
+  }
+
+  override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
+    for (const serialQueue of this.#pausing) endGapsAt(serialQueue.peek(1), serialQueue.processQueue)
+    this.#pausing.clear()
+    return super.stop(deadlineMs, signal)
+  }
+
+  protected override hasWorkIn(queue: ProcessQueue): boolean {
+    return super.hasWorkIn(queue) || [...this.#pausing].some(({ processQueue }) => processQueue === queue)
   }
 
   /** The worker asks for its next messages when this returns. */
@@ -172,7 +189,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     const { processQueue } = serialQueue
     const isFinal = isNonRetryable(error)
     // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
-    if (this.stopped && !isFinal) return
+    if (this.stopped && !isFinal) return endGapsAt(messages, processQueue)
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
     let pauseMs: number | undefined
     processQueue.stats.failed += messages.length
@@ -205,13 +222,17 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   /** Lets the serial queue wait for a worker, if it has more messages. */
   protected schedule(serialQueue: SerialQueue): void {
     if (serialQueue.empty || serialQueue.processQueue.dropped) return this.#end(serialQueue)
-    serialQueue.busy = serialQueue.waits && !this.stopped
+    serialQueue.busy = serialQueue.waits && (!this.stopped || serialQueue.processQueue.gapsEnd !== undefined)
     if (serialQueue.busy) this.waiting.push(serialQueue)
   }
 
   protected scheduleAfter(pauseMs: number, serialQueue: SerialQueue): void {
     if (serialQueue.processQueue.dropped) return this.#end(serialQueue)
-    serialQueue.pause = this.after(pauseMs, () => this.resume(serialQueue))
+    serialQueue.pause = this.after(pauseMs, () => {
+      this.#pausing.delete(serialQueue)
+      this.resume(serialQueue)
+    })
+    if (serialQueue.pause !== undefined) this.#pausing.add(serialQueue)
   }
 
   protected resume(serialQueue: SerialQueue): void {
@@ -229,6 +250,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     const serialQueue = this.#serialQueues.get(id)
     if (serialQueue?.pause === undefined) return
     this.cancel(serialQueue.pause)
+    this.#pausing.delete(serialQueue)
     this.#end(serialQueue)
   }
 
@@ -263,4 +285,9 @@ export abstract class SerialService<Context extends CallContext> extends Listene
       return false
     }
   }
+}
+
+/** The offset will not pass these messages, so the next owner would repeat any gap that is finished after them. */
+function endGapsAt([first]: readonly MessageExt[], queue: HeldMessages): void {
+  if (queue.gapsEnd !== undefined) queue.gapsEnd = Math.min(queue.gapsEnd, first?.queueOffsetNumber ?? Infinity)
 }

@@ -160,6 +160,8 @@ export class GroupMember {
       handOver: this.#handOver,
       isRunning: () => this.#running,
       hasMaster: mq => this.#hasMaster(mq),
+      finishGaps: (queue, timeoutMs) =>
+        this.arrivals.finishGaps?.(queue, Math.min(timeoutMs, config.awaitTerminationMillisWhenShutdown)),
       createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)
     })
     offsets.verify = (mq, address) => this.assignment.verify(mq, address)
@@ -345,6 +347,7 @@ export class GroupMember {
     this.popping?.stop()
     // Not after the wait: a deployment that loses patience and kills the process is no message's fault.
     this.offsets.release?.(this.assignment.offsetKeys)
+    this.assignment.finishAllGaps()
     this.#withdraw()
     const subscribed = endsWithin(this.config.mqClientApiTimeout, Promise.all(this.#subscribing))
     const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)

@@ -27,6 +27,8 @@ export interface OffsetEntry {
    * any of them: a response may be lost, a stopping broker refuses the last ones, and a new master may lack them.
    */
   sent: number[]
+  /** The one that the last pull has carried. Apache's broker may store it after a later write. */
+  pulled?: number
   /** The later offsets whose messages are finished too, until they are stored for the queue's next owner. */
   finished?: readonly number[] | undefined
 }
@@ -113,12 +115,17 @@ export abstract class OffsetStore {
     this.table.set(mq.key, { mq, offset, frozen: true, stored: -1, sent: [] })
   }
 
+  /** Whether the store can tell a queue's next owner of messages that are finished beyond the offset. */
+  canPassOn(mq: MessageQueue): boolean {
+    return this.generations.has(mq.key)
+  }
+
   /**
    * Lets the next write tell the queue's next owner of messages that are finished beyond the offset, if the store can.
    */
   passOn(mq: MessageQueue, finished: readonly number[]): void {
     const entry = this.table.get(mq.key)
-    if (entry?.frozen === false && finished.length > 0 && this.generations.has(mq.key)) entry.finished = finished
+    if (entry?.frozen === false && finished.length > 0 && this.canPassOn(mq)) entry.finished = finished
   }
 
   /** Returns what the queue's former owner has passed on, once, after this member has taken the queue. */
@@ -132,7 +139,7 @@ export abstract class OffsetStore {
   /** The offset that a pull is to commit; −1 if there is none. */
   takeForPull(mq: MessageQueue): number {
     const entry = this.table.get(mq.key)
-    return entry === undefined ? -1 : this.noteSent(entry)
+    return entry === undefined ? -1 : (entry.pulled = this.noteSent(entry))
   }
 
   /** Whether the store has acknowledged all that this member has finished in a queue. */
@@ -189,7 +196,9 @@ export abstract class OffsetStore {
 
   /** The periodic write. What the one before it has stored is on the replicas by now, so older offsets are forgotten. */
   persistAll(queueKeys: ReadonlySet<string>): void {
-    for (const entry of this.entriesOf(queueKeys)) entry.sent = entry.sent.filter(offset => offset >= entry.stored)
+    for (const entry of this.entriesOf(queueKeys)) {
+      entry.sent = entry.sent.filter(offset => offset >= entry.stored || offset === entry.pulled)
+    }
     void this.flush(queueKeys)
   }
 

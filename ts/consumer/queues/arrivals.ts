@@ -14,6 +14,7 @@ export interface HeldMessages {
   readonly heldSinceMs: number
   readonly dropped: boolean
   readonly offsetReleased: boolean
+  gapsEnd?: number | undefined
   readonly lock?: { readonly holds: boolean } | undefined
   remove(messages: readonly MessageExt[], nowMs?: number): number
   began(): void
@@ -75,6 +76,13 @@ export interface Arrivals {
    * @returns undefined for any other caller
    */
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined
+  /**
+   * Goes on with the messages that lie below a queue's last finished or running one, also after {@link stop}. Then it
+   * drops the queue. Absent without a listener.
+   *
+   * @returns undefined if there are none, or if they cannot start
+   */
+  finishGaps?(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined
   /** A queue has its lock again, or is dropped. Its messages may have been held back for lack of the lock. */
   readmit?(): void
   /** Whether the application has paused a queue. */

@@ -8,6 +8,7 @@ import { Continuity } from './continuity.js'
 import type { HandOver, Others, Taking } from './hand-over.js'
 import { SHORT_DRAIN_MS } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
+import type { ProcessQueue } from './process-queue.js'
 import type { QueueLock } from './queue-locks.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
@@ -79,6 +80,8 @@ export interface AssignmentContext {
   isRunning(): boolean
   /** Whether the route of the queue's topic has the queue's master. */
   hasMaster(mq: MessageQueue): boolean
+  /** See `Arrivals.finishGaps`. It takes at most this long, and no longer than a shutdown. */
+  finishGaps(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined
   createReader(mq: MessageQueue, start: ReaderStart): QueueReader
 }
 
@@ -278,6 +281,11 @@ export class Assignment {
     }
   }
 
+  /** At a shutdown, before the listener is stopped. That waits for them. */
+  finishAllGaps(): void {
+    for (const reader of this.readers) void this.#finishGaps(reader, MAX_TIMER_MS)
+  }
+
   /** Stores the offsets and stops all readers. */
   async close(): Promise<void> {
     this.#closed = true
@@ -346,10 +354,13 @@ export class Assignment {
     const { offsets, handOver } = this.#context
     // A master that stops may still acknowledge a commit, but forgets what is finished beyond the offset.
     const hadMaster = this.#context.hasMaster(messageQueue)
-    reader.drop()
+    const endMs = timers.now() + drainTimeoutMs
+    const gaps = this.#finishGaps(reader, drainTimeoutMs)
     const isAwaited = this.#isOnlyReaderOf(messageQueue) && !processQueue.offsetReleased
-    if (isAwaited) handOver.finishing?.(messageQueue, processQueue.isBusy)
-    await processQueue.drain(drainTimeoutMs)
+    if (isAwaited) handOver.finishing?.(messageQueue, processQueue.isBusy || gaps !== undefined)
+    if (gaps !== undefined) await gaps
+    reader.drop()
+    await processQueue.drain(Math.max(0, endMs - timers.now()))
     const isOurs = mayCommit(reader)
     const wasAbandoned = processQueue.offsetReleased
     processQueue.offsetReleased = true
@@ -365,6 +376,12 @@ export class Assignment {
     const isVoid = wasAbandoned || this.#leaving.get(messageQueue.key)?.wasReset !== false
     if (!isVoid && !(hadMaster && offsets.isStored(messageQueue))) this.#keepProgress(reader, expectedOffsets)
     await this.#release(messageQueue)
+  }
+
+  /** Where only an offset can be stored, the next owner would repeat what is finished beyond it. */
+  #finishGaps(reader: QueueReader, timeoutMs: number): Promise<void> | undefined {
+    if (this.#context.offsets.canPassOn(reader.messageQueue) || !mayCommit(reader)) return undefined
+    return this.#context.finishGaps(reader.processQueue, timeoutMs)
   }
 
   #reportUnfinished({ processQueue: { userQueue, minOffset } }: QueueReader, drainTimeoutMs: number): void {

@@ -55,17 +55,23 @@ export class InFlight {
   /**
    * Waits for all work in flight.
    *
+   * @param starting ends when no further work will begin
    * @returns whether it finished within `deadlineMs`
    * @throws AbortedError when the signal fires first
    */
-  async drain(deadlineMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+  async drain(deadlineMs: number, signal: AbortSignal | undefined, starting?: Promise<unknown>): Promise<boolean> {
     this.#ending.abort()
     try {
-      if (this.#count === 0) return true
-      return await endsWithin(deadlineMs, new Promise<void>(resolve => (this.#onDrained = resolve)), signal)
+      const drained = starting?.then(() => this.#whenIdle()) ?? this.#whenIdle()
+      return drained === undefined || (await endsWithin(deadlineMs, drained, signal))
     } finally {
       this.#drained.abort()
     }
+  }
+
+  /** Undefined if nothing is in flight. */
+  #whenIdle(): Promise<void> | undefined {
+    return this.#count === 0 ? undefined : new Promise(resolve => (this.#onDrained = resolve))
   }
 }
 

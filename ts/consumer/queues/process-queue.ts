@@ -36,6 +36,8 @@ export class ProcessQueue {
   dropped = false
   /** Set once its offset is released too: messages finished later are not committed. */
   offsetReleased = false
+  /** Set while the queue is given up and its gaps are finished: pulls stop, and only messages below it may start. */
+  gapsEnd: number | undefined
   /** An orderly member's lock. Its listener gets no messages without it. */
   lock: QueueLock | undefined
   /** The time of the last pull, in epoch milliseconds. */
@@ -118,6 +120,15 @@ export class ProcessQueue {
       if (this.#done[index & (this.#offsets.length - 1)] === 1) finished.push(this.#offset(index))
     }
     return finished.filter(offset => offset > this.minOffset)
+  }
+
+  /**
+   * The offset below which all has to be finished, so that a commit covers what is finished and what is running.
+   * Undefined if the running messages suffice for that.
+   */
+  endOfGaps(running: readonly number[]): number | undefined {
+    const end = highestOf([...this.finishedAhead, ...running])
+    return this.messageCount > 0 && this.offsetWithout(new Set(running)) < end ? end : undefined
   }
 
   /** Takes the offsets that the queue's former reader has finished beyond its last commit. */

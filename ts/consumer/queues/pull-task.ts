@@ -280,8 +280,8 @@ export class PullTask implements QueueReader {
 
   /** A pull commits an offset, so none is sent without the lock. */
   #isStopped(): boolean {
-    const { dropped, lock } = this.processQueue
-    return dropped || lock?.holds === false || !this.#context.isRunning()
+    const { dropped, gapsEnd, lock } = this.processQueue
+    return dropped || gapsEnd !== undefined || lock?.holds === false || !this.#context.isRunning()
   }
 
   #isBlocked(): boolean {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
+import { CallGate } from '../../../../ts/consumer/listener/call-gate.js'
 import type { OrderlyServiceOptions } from '../../../../ts/consumer/listener/orderly-service.js'
 import { ConsumeOrderlyService } from '../../../../ts/consumer/listener/orderly-service.js'
 import type { ConsumeOrderlyContext, OrderlyListenerResult } from '../../../../ts/consumer/listener/orderly-types.js'
@@ -254,4 +255,97 @@ describe('an orderly listener by key', () => {
     assert.deepEqual(fixture.offsets, [[1]])
     assert.match(fixture.reports[0]!, /finding the ordering key .*no key/)
   })
+})
+
+describe('the gaps of a queue that is given up', () => {
+  const FAILURE = 'SUSPEND_CURRENT_QUEUE_A_MOMENT'
+
+  /** Message 1 runs, 3 and 5 wait behind it, 6 is finished, and 7 lies beyond all that has started. */
+  async function withGaps(t: TestContext) {
+    const fixture = new Fixture(t, { keyOf: parity })
+    const queue = fixture.queue()
+    fixture.take(queue, [1, 3, 5, 6, 7])
+    await settle()
+    await fixture.calls[1]!.end()
+    const pass = (ms: number): Promise<void> => (t.mock.timers.tick(ms), settle())
+    return { fixture, queue, pass }
+  }
+
+  it('are finished, also after a failure, and nothing beyond them starts', async t => {
+    const { fixture, queue, pass } = await withGaps(t)
+    void fixture.service.finishGaps(queue, 30_000)
+    await fixture.calls[0]!.end(FAILURE)
+    await pass(500)
+    await pass(500)
+    for (const index of [2, 3, 4]) await fixture.calls[index]!.end()
+    await pass(100)
+    assert.deepEqual([fixture.offsets, fixture.commits.at(-1), queue.dropped], [[[1], [6], [1], [3], [5]], 7, true])
+  })
+
+  it('reach up to the last running call', async t => {
+    const fixture = new Fixture(t, { keyOf: parity })
+    const queue = fixture.queue()
+    fixture.take(queue, [1, 3, 4, 5, 6])
+    await settle()
+    void fixture.service.finishGaps(queue, 30_000)
+    for (const index of [0, 1, 2]) await fixture.calls[index]!.end()
+    assert.deepEqual([fixture.offsets, fixture.commits.at(-1)], [[[1], [4], [3]], 5])
+  })
+
+  it('are left when their time is over', async t => {
+    const { fixture, queue, pass } = await withGaps(t)
+    void fixture.service.finishGaps(queue, 30_000)
+    await pass(30_000)
+    await fixture.calls[0]!.end()
+    assert.deepEqual([fixture.offsets, queue.dropped], [[[1], [6]], true])
+  })
+
+  it('are left while the consumer is paused', async t => {
+    const gate = new CallGate()
+    const fixture = new Fixture(t, { keyOf: parity, gate })
+    const queue = fixture.queue()
+    fixture.take(queue, [1, 3, 4])
+    await settle()
+    gate.pause()
+    assert.equal(fixture.service.finishGaps(queue, 30_000), undefined)
+  })
+
+  it('do not exist behind a failing message if the whole queue is ordered', async t => {
+    const fixture = new Fixture(t)
+    const queue = fixture.queue()
+    fixture.take(queue, [1, 2, 3])
+    await settle()
+    await fixture.calls[0]!.end()
+    await fixture.calls[1]!.end(FAILURE)
+    assert.equal(fixture.service.finishGaps(queue, 30_000), undefined)
+  })
+
+  it('are waited for by a shutdown, which aborts only the calls that were running', async t => {
+    const { fixture, queue, pass } = await withGaps(t)
+    void fixture.service.finishGaps(queue, 30_000)
+    const stopped = fixture.service.stop(30_000)
+    await fixture.calls[0]!.end()
+    await fixture.calls[2]!.end()
+    const aborted = [0, 3].map(index => fixture.calls[index]!.context.signal.aborted)
+    await fixture.calls[3]!.end()
+    await pass(100)
+    assert.deepEqual([await stopped, fixture.offsets, aborted], [true, [[1], [6], [3], [5]], [true, false]])
+  })
+
+  for (const when of ['before', 'during'] as const) {
+    it(`end at a message that fails ${when} a shutdown`, async t => {
+      const fixture = new Fixture(t, { keyOf: message => (message.queueOffsetNumber % 10 < 3 ? parity(message) : 'c') })
+      const queue = fixture.queue()
+      fixture.take(queue, [1, 2, 12, 13])
+      await settle()
+      if (when === 'before') await fixture.calls[0]!.end(FAILURE)
+      void fixture.service.finishGaps(queue, 30_000)
+      const stopped = fixture.service.stop(30_000)
+      if (when === 'during') await fixture.calls[0]!.end(FAILURE)
+      for (const index of [1, 2]) await fixture.calls[index]!.end()
+      assert.deepEqual(fixture.offsets, [[1], [2], [13]])
+      t.mock.timers.tick(100)
+      assert.equal(await stopped, true)
+    })
+  }
 })
