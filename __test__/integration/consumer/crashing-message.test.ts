@@ -310,15 +310,17 @@ describe('with retry.attempts', { concurrency: true }, () => {
     try {
       await until('the call runs', () => calls.length > 0)
       for (let resets = 0; resets < 5; resets++) {
+        server.onBrokerConnection(connection => connection.reset())
         for (const connection of server.connections()) connection.reset()
         const held = async () => (await consumer.health()).queues.some(({ heldMessages }) => heldMessages > 0)
         await until('it has lost the queue', async () => !(await held()))
+        server.onBrokerConnection(() => undefined)
         await until('it has the queue again', held)
       }
     } finally {
       slow.open()
     }
     await until('it goes on', () => calls.includes('next'))
-    assert.deepEqual(await deadLetters('Reset'), [])
+    assert.deepEqual([calls, await deadLetters('Reset')], [['slow', 'next'], []])
   })
 })

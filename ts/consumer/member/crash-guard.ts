@@ -125,7 +125,8 @@ export class CrashGuard {
 
   /** Tells the broker the count that is true if this process dies before the queue's oldest message is finished. */
   async #expect(queue: ProcessQueue, count: number): Promise<void> {
-    if (!this.#isWanted(queue)) return
+    // It is a commit, which needs the lock. A missing count only costs a further crash.
+    if (!this.#isWanted(queue) || queue.lock?.holds === false) return
     const { offsets } = this.#member
     if (queue.messageCount > 0) offsets.update(queue.messageQueue, queue.minOffset, true)
     await offsets.expectCrashes?.(queue.messageQueue, count)

@@ -174,13 +174,14 @@ export abstract class OffsetStore {
   async readFromStore(mq: MessageQueue, takes = false): Promise<number> {
     const known = this.readFromMemory(mq)
     const stored = await this.read(mq, takes)
+    if (stored < 0) return stored
     // An offset that was set meanwhile is newer than the response.
-    if (stored >= 0 && this.readFromMemory(mq) === known) {
+    if (this.readFromMemory(mq) === known) {
       this.update(mq, stored, false)
-      const entry = this.table.get(mq.key)!
-      entry.stored = stored
-      this.noteSent(entry)
+      this.table.get(mq.key)!.stored = stored
     }
+    const entry = this.table.get(mq.key)
+    if (entry !== undefined) this.noteSent(entry, stored)
     return stored
   }
 
@@ -222,8 +223,9 @@ export abstract class OffsetStore {
   /** The connection to a broker has closed. */
   disconnected?(): void
 
-  /** Notes that the store may have an entry's offset from now on, and returns that. */
-  protected noteSent({ sent, offset }: OffsetEntry): number {
+  /** Notes that the store may have this offset from now on, and returns it. */
+  protected noteSent(entry: OffsetEntry, offset = entry.offset): number {
+    const { sent } = entry
     if (sent.at(-1) !== offset && sent.push(offset) > MAX_SENT) sent.shift()
     return offset
   }
