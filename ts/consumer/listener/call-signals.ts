@@ -24,7 +24,10 @@ interface WithOriginal {
 export class ListenerContext {
   /** The queue the messages are from. */
   readonly messageQueue: MessageQueue
-  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
+  /**
+   * Fires when the shutdown starts, or for a call that starts during the shutdown, when that stops waiting. Pass it to
+   * operations that should be cancelled then.
+   */
   readonly signal: AbortSignal
 
   constructor(messageQueue: MessageQueue, signal = NEVER) {

@@ -1,7 +1,8 @@
 /**
  * A thread handler needs more of its consumer than a listener's context shows. It cannot get that from a hidden field
  * of the context, because an application that wraps the handler may pass it a new object with only the public fields.
- * So the handler looks its consumer up by the `signal`, which all calls of a consumer share.
+ * So the handler looks its consumer up by the `signal`, which all calls of a consumer share. Those that start
+ * during the shutdown share another one.
  */
 import type { CallGate } from './call-gate.js'
 
