@@ -1,6 +1,8 @@
 /** A member goes on where it was when it gets a queue back, unless somebody else has moved the group meanwhile. */
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { SHORT_DRAIN_MS } from '../../../ts/consumer/queues/hand-over.js'
 import { LitePullConsumer, MessageQueue, NameServer, type PushConsumer, startServer } from '../../../ts/index.js'
 import { encodeFrame } from '../../../ts/native.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
@@ -156,6 +158,8 @@ describe('a member whose queue leaves the route during a restart', { concurrency
       await stage.called('x ahead')
       await restart(queuesOf(member))
       await stage.send(['later'], 0, 'late')
+      // The call has to outlast the least time that any call gets.
+      await sleep(2 * SHORT_DRAIN_MS)
       stage.finish('slow')
       await stage.called('x later')
       assert.deepEqual(stage.calls, ['x slow', 'x ahead', ...('orderly' in kind ? ['x waiting'] : []), 'x later'])

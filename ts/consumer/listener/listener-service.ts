@@ -207,7 +207,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     return queue.isBusy || this.waiting.toArray().some(({ processQueue }) => processQueue === queue)
   }
 
-  /** The `signal` of a call that starts now. One that finishes a gap during the shutdown must not be aborted at once. */
+  /** The `signal` of a call that starts now. One that fills a gap during the shutdown must not abort at once. */
   protected get callSignal(): AbortSignal {
     return this.stopped ? this.inFlight.drainedSignal : this.inFlight.signal
   }

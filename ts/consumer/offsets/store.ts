@@ -195,7 +195,7 @@ export abstract class OffsetStore {
     return this.flush(new Set([mq.key]))
   }
 
-  /** The periodic write. What the one before it has stored is on the replicas by now, so older offsets are forgotten. */
+  /** The periodic write. The replicas have the previous one by now, so older offsets are forgotten. */
   persistAll(queueKeys: ReadonlySet<string>): void {
     for (const entry of this.entriesOf(queueKeys)) {
       entry.sent = entry.sent.filter(offset => offset >= entry.stored || offset === entry.pulled)

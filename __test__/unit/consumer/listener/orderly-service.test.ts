@@ -257,19 +257,19 @@ describe('an orderly listener by key', () => {
   })
 })
 
+/** Message 1 runs, 3 and 5 wait behind it, 6 is finished, and 7 lies beyond all that has started. */
+async function withGaps(t: TestContext) {
+  const fixture = new Fixture(t, { keyOf: parity })
+  const queue = fixture.queue()
+  fixture.take(queue, [1, 3, 5, 6, 7])
+  await settle()
+  await fixture.calls[1]!.end()
+  const pass = (ms: number): Promise<void> => (t.mock.timers.tick(ms), settle())
+  return { fixture, queue, pass }
+}
+
 describe('the gaps of a queue that is given up', () => {
   const FAILURE = 'SUSPEND_CURRENT_QUEUE_A_MOMENT'
-
-  /** Message 1 runs, 3 and 5 wait behind it, 6 is finished, and 7 lies beyond all that has started. */
-  async function withGaps(t: TestContext) {
-    const fixture = new Fixture(t, { keyOf: parity })
-    const queue = fixture.queue()
-    fixture.take(queue, [1, 3, 5, 6, 7])
-    await settle()
-    await fixture.calls[1]!.end()
-    const pass = (ms: number): Promise<void> => (t.mock.timers.tick(ms), settle())
-    return { fixture, queue, pass }
-  }
 
   it('are finished, also after a failure, and nothing beyond them starts', async t => {
     const { fixture, queue, pass } = await withGaps(t)
