@@ -12,7 +12,7 @@ import { MAX_TIMER_MS } from '../../options.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
+import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { Assignment } from '../queues/assignment.js'
 import { brokerRequests } from './broker-requests.js'
@@ -159,6 +159,9 @@ export class GroupMember {
       report,
       handOver: this.#handOver,
       isRunning: () => this.#running,
+      hasMaster: mq => this.#hasMaster(mq),
+      finishGaps: (queue, timeoutMs) =>
+        this.arrivals.finishGaps?.(queue, Math.min(timeoutMs, config.awaitTerminationMillisWhenShutdown)),
       createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)
     })
     offsets.verify = (mq, address) => this.assignment.verify(mq, address)
@@ -248,7 +251,10 @@ export class GroupMember {
         for (const reader of this.assignment.readers) if (reader.error !== undefined) reader.read()
         this.popping?.resume()
       },
-      persistConsumerOffset: () => this.offsets.persistAll(this.assignment.offsetKeys),
+      persistConsumerOffset: () => {
+        this.offsets.persistAll(this.assignment.offsetKeys)
+        this.assignment.forgetOldProgress()
+      },
       ...brokerRequests(this),
       status: this.status
     }
@@ -341,6 +347,7 @@ export class GroupMember {
     this.popping?.stop()
     // Not after the wait: a deployment that loses patience and kills the process is no message's fault.
     this.offsets.release?.(this.assignment.offsetKeys)
+    this.assignment.finishAllGaps()
     this.#withdraw()
     const subscribed = endsWithin(this.config.mqClientApiTimeout, Promise.all(this.#subscribing))
     const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)
@@ -445,10 +452,17 @@ export class GroupMember {
     await endsWithin(this.config.mqClientApiTimeout, pinned)
   }
 
+  #hasMaster(mq: MessageQueue): boolean {
+    const { routes } = this.instance
+    const name = routes.brokerNameOf(mq)
+    const broker = routes.get(mq.topic)?.brokerDatas.find(({ brokerName }) => brokerName === name)
+    return broker?.brokerAddrs.has(MASTER_ID) === true
+  }
+
   #newHandOver(): HandOver {
     const { startOffset, config } = this
     if (this.#locks !== undefined) return new LockedHandOver(startOffset, this.#locks, config.consumeTimeout * 60_000)
-    if (this.#claims === undefined) return noHandOver(startOffset)
+    if (this.#claims === undefined) return noHandOver(startOffset, config.awaitTerminationMillisWhenShutdown)
     return new ClaimedHandOver(startOffset, this.#claims, config.awaitTerminationMillisWhenShutdown)
   }
 

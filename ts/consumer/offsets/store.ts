@@ -4,6 +4,9 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 
+/** Bounds `OffsetEntry.sent` where the periodic write is rare. */
+const MAX_SENT = 1_024
+
 /** What tells a message from another one that later has its offset. */
 export interface MessageIdentity {
   readonly offset: number
@@ -19,8 +22,13 @@ export interface OffsetEntry {
   frozen: boolean
   /** The last offset that was read from the store or acknowledged by it; −1 if none. */
   stored: number
-  /** The last offset that was sent with a pull, which the broker may have stored; −1 if none. */
-  sent: number
+  /**
+   * The latest offsets that were read from the store, or sent with a write or a pull, oldest first. The store may have
+   * any of them: a response may be lost, a stopping broker refuses the last ones, and a new master may lack them.
+   */
+  sent: number[]
+  /** The one that the last pull has carried. Apache's broker may store it after a later write. */
+  pulled?: number
   /** The later offsets whose messages are finished too, until they are stored for the queue's next owner. */
   finished?: readonly number[] | undefined
 }
@@ -83,14 +91,15 @@ export abstract class OffsetStore {
   /** Records that everything below `offset` is consumed. */
   update(mq: MessageQueue, offset: number, increaseOnly: boolean): void {
     const entry = this.table.get(mq.key)
-    if (entry === undefined) this.table.set(mq.key, { mq, offset, frozen: false, stored: -1, sent: -1 })
+    if (entry === undefined) this.table.set(mq.key, { mq, offset, frozen: false, stored: -1, sent: [] })
     else if (!entry.frozen && (!increaseOnly || offset > entry.offset)) entry.offset = offset
   }
 
   /** Sets an offset that the next write stores even if it is unchanged. */
   overwrite(mq: MessageQueue, offset: number): void {
-    if (this.table.get(mq.key)?.frozen !== true) this.remove(mq)
-    this.update(mq, offset, false)
+    const entry = this.table.get(mq.key)
+    if (entry?.frozen === true) return
+    this.table.set(mq.key, { mq, offset, frozen: false, stored: -1, sent: entry?.sent ?? [] })
   }
 
   /** Returns a function that raises a queue's offset, unless that has been overwritten or removed since this call. */
@@ -103,7 +112,12 @@ export abstract class OffsetStore {
 
   /** Sets an offset that stays until `remove`. */
   updateAndFreeze(mq: MessageQueue, offset: number): void {
-    this.table.set(mq.key, { mq, offset, frozen: true, stored: -1, sent: -1 })
+    this.table.set(mq.key, { mq, offset, frozen: true, stored: -1, sent: [] })
+  }
+
+  /** Whether the store can tell a queue's next owner of messages that are finished beyond the offset. */
+  canPassOn(mq: MessageQueue): boolean {
+    return this.generations.has(mq.key)
   }
 
   /**
@@ -111,7 +125,7 @@ export abstract class OffsetStore {
    */
   passOn(mq: MessageQueue, finished: readonly number[]): void {
     const entry = this.table.get(mq.key)
-    if (entry?.frozen === false && finished.length > 0 && this.generations.has(mq.key)) entry.finished = finished
+    if (entry?.frozen === false && finished.length > 0 && this.canPassOn(mq)) entry.finished = finished
   }
 
   /** Returns what the queue's former owner has passed on, once, after this member has taken the queue. */
@@ -125,13 +139,19 @@ export abstract class OffsetStore {
   /** The offset that a pull is to commit; −1 if there is none. */
   takeForPull(mq: MessageQueue): number {
     const entry = this.table.get(mq.key)
-    return entry === undefined ? -1 : (entry.sent = entry.offset)
+    return entry === undefined ? -1 : (entry.pulled = this.noteSent(entry))
+  }
+
+  /** Whether the store has acknowledged all that this member has finished in a queue. */
+  isStored(mq: MessageQueue): boolean {
+    const entry = this.table.get(mq.key)
+    return entry !== undefined && entry.stored === entry.offset && entry.finished === undefined
   }
 
   /** The offsets that the store can have if nobody else has written to it. */
   expectedInStore(mq: MessageQueue): number[] {
     const entry = this.table.get(mq.key)
-    return entry === undefined ? [] : [entry.stored, entry.sent]
+    return entry === undefined ? [] : [entry.stored, ...entry.sent]
   }
 
   remove(mq: MessageQueue): void {
@@ -154,11 +174,14 @@ export abstract class OffsetStore {
   async readFromStore(mq: MessageQueue, takes = false): Promise<number> {
     const known = this.readFromMemory(mq)
     const stored = await this.read(mq, takes)
+    if (stored < 0) return stored
     // An offset that was set meanwhile is newer than the response.
-    if (stored >= 0 && this.readFromMemory(mq) === known) {
+    if (this.readFromMemory(mq) === known) {
       this.update(mq, stored, false)
       this.table.get(mq.key)!.stored = stored
     }
+    const entry = this.table.get(mq.key)
+    if (entry !== undefined) this.noteSent(entry, stored)
     return stored
   }
 
@@ -172,8 +195,11 @@ export abstract class OffsetStore {
     return this.flush(new Set([mq.key]))
   }
 
-  /** The periodic write. */
+  /** The periodic write. The replicas have the previous one by now, so older offsets are forgotten. */
   persistAll(queueKeys: ReadonlySet<string>): void {
+    for (const entry of this.entriesOf(queueKeys)) {
+      entry.sent = entry.sent.filter(offset => offset >= entry.stored || offset === entry.pulled)
+    }
     void this.flush(queueKeys)
   }
 
@@ -196,6 +222,13 @@ export abstract class OffsetStore {
 
   /** The connection to a broker has closed. */
   disconnected?(): void
+
+  /** Notes that the store may have this offset from now on, and returns it. */
+  protected noteSent(entry: OffsetEntry, offset = entry.offset): number {
+    const { sent } = entry
+    if (sent.at(-1) !== offset && sent.push(offset) > MAX_SENT) sent.shift()
+    return offset
+  }
 
   protected entriesOf(queueKeys: ReadonlySet<string>): OffsetEntry[] {
     return [...queueKeys].flatMap(key => this.table.get(key) ?? [])

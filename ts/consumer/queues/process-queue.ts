@@ -36,6 +36,8 @@ export class ProcessQueue {
   dropped = false
   /** Set once its offset is released too: messages finished later are not committed. */
   offsetReleased = false
+  /** Set while the queue is given up and its gaps are finished: pulls stop, and only messages below it may start. */
+  gapsEnd: number | undefined
   /** An orderly member's lock. Its listener gets no messages without it. */
   lock: QueueLock | undefined
   /** The time of the last pull, in epoch milliseconds. */
@@ -120,10 +122,19 @@ export class ProcessQueue {
     return finished.filter(offset => offset > this.minOffset)
   }
 
-  /** Takes the offsets that the queue's former owner has finished beyond its last commit, in ascending order. */
+  /**
+   * The offset below which all has to be finished, so that a commit covers what is finished and what is running.
+   * Undefined if the running messages suffice for that.
+   */
+  endOfGaps(running: readonly number[]): number | undefined {
+    const end = highestOf([...this.finishedAhead, ...running])
+    return this.messageCount > 0 && this.offsetWithout(new Set(running)) < end ? end : undefined
+  }
+
+  /** Takes the offsets that the queue's former reader has finished beyond its last commit. */
   inherit(finished: readonly number[]): void {
-    this.#inherited = new Set(finished)
-    this.#lastInherited = finished.at(-1) ?? -1
+    this.#inherited = finished.length === 0 ? undefined : new Set(finished)
+    this.#lastInherited = highestOf(finished)
   }
 
   /** Leaves out the messages that the former owner has finished. */
@@ -347,6 +358,11 @@ export class ProcessQueue {
     this.#head = 0
     this.#tail = to
   }
+}
+
+/** −1 if there is none. A list may be too long for the arguments of `Math.max`. */
+function highestOf(offsets: readonly number[]): number {
+  return offsets.reduce((highest, offset) => Math.max(highest, offset), -1)
 }
 
 /** Whether each offset is above the one before it, and the first is above `previous`. */
