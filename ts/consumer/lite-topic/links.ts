@@ -155,6 +155,7 @@ export class Links implements Popping, LinkOwner {
 
   stop(): void {
     this.#isStopped = true
+    this.#service.leases.stop()
     this.#search.stop()
     for (const link of this.all) link.stop()
   }

@@ -1,10 +1,13 @@
+import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
+import { outcomeOfError } from '../../client/send/outcome.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
-import { ClientStateError, InvalidArgumentError, firstOf, toError } from '../../errors.js'
+import type { RocketMQError } from '../../errors.js'
+import { ClientStateError, InvalidArgumentError, asRocketMQError, firstOf, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { pause, timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
-import { repeatWhileUnavailable } from './repeat.js'
+import { Repeater } from './repeat.js'
 import type { Change } from './requests.js'
 import type { Checkpoint, Settling } from './transport.js'
 
@@ -65,7 +68,7 @@ export class Leases {
   finished = Promise.resolve()
   readonly #requests: Settling
   readonly #acks: AckBatcher
-  readonly #retryForMs: number
+  readonly #repeater: Repeater
   readonly #report: ErrorReporter
   readonly #held = new Map<MessageExt, Lease>()
   readonly #handedOut = new WeakMap<MessageExt, Lease>()
@@ -74,13 +77,13 @@ export class Leases {
   #lastAck: Promise<unknown> | undefined
 
   /**
-   * @param retryForMs for how long an acknowledgement or a hand-back is repeated while its broker is unavailable
+   * @param retryForMs for how long a caller of {@link acknowledge}, or a shutdown, waits for a broker that is unavailable
    * @param sendSoon see {@link AckBatcher}; it has to lead to {@link sendAcks}
    */
   constructor(requests: Settling, retryForMs: number, report: ErrorReporter, sendSoon?: () => void) {
     this.#requests = requests
-    this.#acks = new AckBatcher(requests, retryForMs, sendSoon)
-    this.#retryForMs = retryForMs
+    this.#repeater = new Repeater(retryForMs)
+    this.#acks = new AckBatcher(requests, this.#repeater, sendSoon)
     this.#report = report
   }
 
@@ -144,7 +147,7 @@ export class Leases {
       this.#held.delete(message)
       if (lease === undefined) continue
       if (mayBeValid(lease, timers.now()))
-        changes.push(this.#change(message, lease, change ?? releaseOf(message, lease)))
+        changes.push(this.#change(message, lease, change ?? releaseOf(message, lease), 'repeated'))
       else expired.push(message)
     }
     if (expired.length > 0) this.#report(lateReleaseError(expired), 'handing messages back', failedMessage(expired))
@@ -174,16 +177,26 @@ export class Leases {
     return lease.expiresAtMs - nowMs
   }
 
-  /** Acknowledges a message that was handed out. Returns false if its invisible time had expired. */
+  /**
+   * Acknowledges a message that was handed out. Returns false if its invisible time had expired. If it throws because
+   * the broker is unavailable, the acknowledgement is still repeated in the background.
+   */
   async acknowledge(message: MessageExt): Promise<boolean> {
     const lease = this.#leaseOf(message)
     while (lease.changing !== undefined) await lease.changing
     // Its checkpoint is now that of the retry, which an acknowledgement would cancel.
     if (lease.state === 'postponed') checkOpen(message, lease)
     if (lease.state === 'open') lease.state = timers.now() < lease.expiresAtMs ? 'acknowledged' : 'expired'
-    const sent = this.#ack(lease)
+    const sent = this.#acks.add(lease.checkpoint, lease.offset)
     if (sent !== this.#lastAck) this.#track((this.#lastAck = sent))
-    if ((await sent).includes(lease.checkpoint)) lease.state = 'expired'
+    try {
+      if ((await sent).includes(lease.checkpoint)) lease.state = 'expired'
+    } catch (error) {
+      // The caller gets this error, so a later one is not reported.
+      if (asRocketMQError(error).retryable && this.#repeater.repeatsUntil(lease.expiresAtMs))
+        this.#track(this.#ack(lease))
+      throw error
+    }
     return lease.state === 'acknowledged'
   }
 
@@ -202,7 +215,7 @@ export class Leases {
   async postpone(message: MessageExt, change: Change): Promise<void> {
     const lease = this.#held.get(message) ?? this.#handedOut.get(message)
     if (lease !== undefined && mayBeValid(lease, timers.now())) {
-      await this.#change(message, lease, change)
+      await this.#change(message, lease, change, this.#held.has(message) ? 'repeated' : 'once')
       lease.state = 'postponed'
     }
     this.#held.delete(message)
@@ -228,6 +241,11 @@ export class Leases {
     checkOpen(message, this.#leaseOf(message))
   }
 
+  /** Repeats no request for longer than a timeout from now on, because a shutdown waits for them. */
+  stop(): void {
+    this.#repeater.stop()
+  }
+
   /** Waits until no request is in flight. */
   async flush(): Promise<void> {
     while (this.#inFlight.size > 0) await Promise.all(this.#inFlight)
@@ -240,11 +258,12 @@ export class Leases {
   }
 
   #ack(lease: Lease): Promise<Checkpoint[]> {
-    if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset)
+    if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset, lease.expiresAtMs)
     return lease.changing.then(() => this.#ack(lease))
   }
 
-  #change(message: MessageExt, lease: Lease, change: Change): Promise<void> {
+  /** @param sent `once` if the caller tries again by itself */
+  #change(message: MessageExt, lease: Lease, change: Change, sent: 'once' | 'repeated' = 'once'): Promise<void> {
     const previous = lease.changing
     const changed = (async () => {
       await previous
@@ -253,11 +272,14 @@ export class Leases {
       }
       // The broker would accept the change, and deliver the message once more than it already does.
       checkOpen(message, lease)
-      const sentMs = timers.now()
-      const request = (): Promise<Checkpoint> =>
-        this.#requests.changeInvisibleTime(lease.checkpoint, lease.offset, change)
-      // The broker ignores a second hand-back. Any other change that it got twice could deliver the message twice.
-      lease.checkpoint = await (change.handsBack ? repeatWhileUnavailable(this.#retryForMs, request) : request())
+      let sentMs = 0
+      const send = (): Promise<Checkpoint> => {
+        sentMs = timers.now()
+        return this.#requests.changeInvisibleTime(lease.checkpoint, lease.offset, change)
+      }
+      const mayRepeat = (error: RocketMQError): boolean => mayRepeatChange(lease, error)
+      const request = { send, mayRepeat, leaseEndMs: lease.expiresAtMs }
+      lease.checkpoint = await (sent === 'once' ? send() : this.#repeater.run(request))
       lease.sinceMs = timers.now()
       lease.expiresAtMs = sentMs + change.invisibleTimeMs
     })()
@@ -285,6 +307,15 @@ export class Leases {
 function releaseOf({ reconsumeTimes }: MessageExt, { checkpoint, usedAttempts }: Lease): Change {
   if (checkpoint.liteTopic === undefined || reconsumeTimes === usedAttempts) return RELEASE
   return { invisibleTimeMs: 0, usedAttempts: reconsumeTimes }
+}
+
+/**
+ * A change keeps the handle of a lite topic's message. Any other message gets a new one, so a broker that got the
+ * change twice, or after the lease, would deliver the message twice.
+ */
+function mayRepeatChange({ checkpoint, expiresAtMs }: Lease, error: RocketMQError): boolean {
+  if (checkpoint.liteTopic !== undefined) return true
+  return outcomeOfError(error) !== 'unknown' && timers.now() + RETRY_INTERVAL_MS < expiresAtMs
 }
 
 /** A renewal may have reached the broker in time although its response is still in flight. */

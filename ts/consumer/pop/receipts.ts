@@ -11,6 +11,7 @@ import { AckBatcher } from './ack-batcher.js'
 import { settleFailed, storeCopy } from './failures.js'
 import { MIN_CHECKPOINT_AGE_MS, RELEASE } from './leases.js'
 import { messagesOf } from './popped-messages.js'
+import { Repeater } from './repeat.js'
 import type { Change, PopCheckpoint } from './requests.js'
 import { storedTopicOf } from './requests.js'
 import { usualDelayMs } from './retries.js'
@@ -57,7 +58,7 @@ export class Receipts {
     this.#transport = transport
     this.#topic = topic
     // Without retries, because the error of a later attempt would hide that an earlier one may have arrived.
-    this.#acks = new AckBatcher(transport, 0)
+    this.#acks = new AckBatcher(transport, new Repeater(0))
   }
 
   /** A late acknowledgement is sent all the same, since it may still prevent the redelivery. */

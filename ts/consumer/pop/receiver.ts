@@ -223,6 +223,7 @@ export class PopReceiver implements Popping {
 
   stop(): void {
     this.#state = 'stopping'
+    this.leases.stop()
     this.cancel()
     this.#sources.stop()
     for (const source of this.#sources.all) this.#endPause(source)
