@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_env::Clock;
+use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::failures::KeptFailure;
+use super::failures::{FailureBudget, KeptFailure};
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::meta::order_info::OrderInfo;
@@ -78,9 +79,38 @@ pub(crate) struct Batch {
     phase: Phase,
 }
 
+/// A batch in the log and in the checkpoint. What depends on a connection or its clock stays behind.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SavedBatch {
+    info: OrderInfo,
+    start: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    returned_from: Option<i64>,
+    /// The offset of the message that has failed, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    failure: Option<(i64, String)>,
+}
+
+impl SavedBatch {
+    /// Roughly its size as JSON.
+    pub(super) fn bytes(&self) -> usize {
+        128 + 32 * self.info.pending().count() + self.failure.as_ref().map_or(0, |(_, text)| text.len())
+    }
+}
+
 impl Batch {
     pub(crate) fn new(info: OrderInfo, start: i64) -> Self {
         Self { info, start, failure: None, renewal: None, returned_from: i64::MAX, deadline: None, phase: Phase::Over }
+    }
+
+    pub(super) fn saved(&self) -> SavedBatch {
+        SavedBatch {
+            info: self.info.without_attempt(),
+            start: self.start,
+            returned_from: (self.returned_from < i64::MAX).then_some(self.returned_from),
+            failure: self.failure.as_ref().map(|failure| (failure.offset, failure.text().to_owned())),
+        }
     }
 
     /// Whether the member may still change a message. A renewal that a hand-back has overtaken must not undo it.
@@ -195,6 +225,26 @@ impl Batches {
         self.names_by_start.insert(batch.start, name.clone());
         self.by_name.insert(name.clone(), batch);
         self.change(name, now_ms, |_| {});
+    }
+
+    /// Replaces the batch of a name, in the phase that it had when it was saved. A master then finds out what is due.
+    pub(super) fn restore(&mut self, name: &SmolStr, saved: &SavedBatch, failures: &FailureBudget) {
+        self.remove(name);
+        let batch = Batch {
+            returned_from: saved.returned_from.unwrap_or(i64::MAX),
+            failure: saved.failure.as_ref().and_then(|(offset, text)| failures.keep(*offset, text)),
+            ..Batch::new(saved.info.clone(), saved.start)
+        };
+        self.insert(name, batch, saved.info.last_changed_ms());
+    }
+
+    /// Gives the waits that an earlier master has begun their deadlines on the connection clock.
+    pub(crate) fn time_waits(&mut self, connection_uptime: Duration, now_ms: i64) {
+        for name in self.waiting.values().cloned().collect::<Vec<_>>() {
+            let Some(until_ms) = self.get(&name).and_then(Batch::waits_until_ms) else { continue };
+            let left = Duration::from_millis(until_ms.saturating_sub(now_ms).try_into().unwrap_or_default());
+            self.change(&name, now_ms, |batch| batch.end_wait_by(connection_uptime + left));
+        }
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<Batch> {

@@ -15,7 +15,7 @@ use smol_str::SmolStr;
 use twox_hash::XxHash32;
 
 use super::entry::Entry;
-use super::state::{Parent, State};
+use super::state::{Parent, State, offset_entries};
 use super::topic::Span;
 use crate::error::BrokerError;
 use crate::persist::checkpoint::{CheckpointFile, Reach};
@@ -103,21 +103,15 @@ fn subscriptions(name: &SmolStr, parent: &Parent) -> Vec<Line> {
     entries.map(Line::Entry).collect()
 }
 
-/// The last lite topics before the index `end`, which it moves, with their offsets.
+/// The last lite topics before the index `end`, which it moves, with their offsets and batches.
 fn topics(name: &SmolStr, parent: &Parent, end: &mut usize) -> Vec<Line> {
     let before = parent.topics.len().min(*end);
     *end = before.saturating_sub(STEP);
     let topics = || parent.topics[*end..before].iter();
     let spans = topics().map(|(name, topic)| (name.as_ref().into(), topic.span)).collect();
-    let offsets = parent.groups.iter().filter_map(|(group, of)| {
-        let offsets = topics().filter_map(|(name, topic)| Some((topic.offset(of.number)?, name)));
-        let offsets: Vec<_> = offsets.map(|(offset, name)| (name.as_ref().into(), offset)).collect();
-        (!offsets.is_empty()).then(|| Entry::Offsets {
-            parent: name.clone(),
-            group: group.clone(),
-            at: i64::MAX,
-            offsets,
-        })
+    let offsets = parent.groups.iter().flat_map(|(group, of)| {
+        let followed = topics().filter(|(_, topic)| topic.offset(of.number).is_some());
+        offset_entries((name, group), &parent.topics, of, followed.map(|(name, _)| name.as_ref().into()), i64::MAX)
     });
     [Line::Topics { parent: name.clone(), spans }].into_iter().chain(offsets.map(Line::Entry)).collect()
 }

@@ -1,4 +1,4 @@
-//! Why the messages that members have handed back have failed. The texts are in memory only, within one budget.
+//! Why the messages that members have handed back have failed. The texts share one budget of memory.
 
 use std::ops::Range;
 use std::sync::Arc;

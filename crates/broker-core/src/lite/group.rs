@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use smol_str::SmolStr;
 
-use super::batches::Batches;
+use super::batches::{Batch, Batches};
 use super::topic::LiteTopic;
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
@@ -92,7 +92,7 @@ pub(crate) struct Group {
     subscriptions: usize,
     /// From the first pop of a wildcard group until its last member has left.
     pub(crate) wildcard: Option<Wildcard>,
-    /// The names whose offsets are not in the log yet.
+    /// The names whose offsets or batches are not in the log yet.
     pub(super) unlogged: HashSet<SmolStr>,
     pub(crate) batches: Batches,
     pub(crate) gate: Gate,
@@ -237,6 +237,13 @@ impl Group {
         topic.offset(self.number).is_some() || self.subscribers.contains_key(name)
     }
 
+    /// Edits the batch of a name, which is logged later.
+    pub(crate) fn change_batch(&mut self, name: &SmolStr, now_ms: i64, edit: impl FnOnce(&mut Batch)) {
+        if self.batches.change(name, now_ms, edit).is_some() {
+            self.unlogged.insert(name.clone());
+        }
+    }
+
     /// Offers the names whose invisible time has passed.
     pub(crate) fn reopen_due(&mut self, now_ms: i64, called: &mut Vec<u64>) {
         let opened = self.batches.open_due(now_ms);
@@ -246,12 +253,15 @@ impl Group {
 
     /// Offers the names whose wait has passed on the connection clock.
     pub(crate) fn end_waits(&mut self, connection_uptime: Duration, now_ms: i64, called: &mut Vec<u64>) {
-        self.batches.end_waits(connection_uptime, now_ms).iter().for_each(|name| self.offer(name, called));
+        for name in self.batches.end_waits(connection_uptime, now_ms) {
+            self.offer(&name, called);
+            self.unlogged.insert(name);
+        }
     }
 
-    /// Forgets what only a master has.
+    /// Forgets what only a master has. The names that are not logged stay, in case this broker leads again.
     pub(super) fn resign(&mut self) {
-        (self.wildcard, self.unlogged, self.batches, self.gate) = Default::default();
+        (self.wildcard, self.gate) = Default::default();
         self.members.retain(|_, member| !member.names.is_empty());
         for member in self.members.values_mut() {
             *member = Member { names: std::mem::take(&mut member.names), ..Member::default() };

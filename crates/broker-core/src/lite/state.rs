@@ -8,7 +8,8 @@ use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{Followed, LitePlace, MessageStore, StoreError};
 use smol_str::SmolStr;
 
-use super::entry::{Entry, MAX_NAMES};
+use super::batches::Batch;
+use super::entry::{Entry, MAX_BATCH_BYTES, MAX_NAMES};
 use super::failures::FailureBudget;
 use super::group::Group;
 use super::topic::{LiteTopic, Span};
@@ -93,7 +94,7 @@ pub(crate) struct State {
     pub(super) applied: Option<i64>,
     /// It may differ from what the log says, or from what the start of the log said before retention took that.
     pub(super) needs_snapshot: bool,
-    /// The changes that are not in the log yet, besides the groups' offsets.
+    /// The changes that are not in the log yet, besides the groups' offsets and batches.
     pub(crate) unlogged: Vec<Entry>,
     /// Parent and name of the awaited messages that are not announced yet, by position.
     pub(crate) arrivals: BTreeMap<i64, (SmolStr, SmolStr)>,
@@ -176,12 +177,19 @@ impl State {
 
     pub(super) fn apply(&mut self, entry: &Entry) {
         match entry {
-            Entry::Offsets { parent, group, at, offsets } => {
-                let (parent, _) = self.parent(parent);
-                let number = parent.group(group).number;
+            Entry::Offsets { parent, group, at, offsets, batches } => {
+                let index = self.parent_index(parent);
+                let number = self.parents[index].group(group).number;
+                let Parent { topics, groups, .. } = &mut self.parents[index];
+                let Some(group) = groups.get_mut(group) else { return };
+                let is_meant = |topic: &LiteTopic| topic.span.first_position < *at;
                 for (name, offset) in offsets {
-                    let topic = parent.topics.get_mut(&**name).filter(|topic| topic.span.first_position < *at);
-                    topic.into_iter().for_each(|topic| topic.set_offset(number, *offset));
+                    let Some(topic) = topics.get_mut(&**name).filter(|topic| is_meant(topic)) else { continue };
+                    topic.set_offset(number, *offset);
+                    group.batches.remove(name);
+                }
+                for (name, saved) in batches.iter().filter(|(name, _)| topics.get(&**name).is_some_and(is_meant)) {
+                    group.batches.restore(name, saved, &self.failures);
                 }
             }
             Entry::Subscribed { parent, group, client, names } => {
@@ -266,21 +274,22 @@ impl State {
         }
     }
 
-    /// Notes the offsets that have changed for the log.
+    /// Notes the offsets and batches that have changed for the log.
     pub(crate) fn note_offsets(&mut self, at: i64) {
         for (parent, Parent { topics, groups, .. }) in &mut self.parents {
-            for (group, Group { number, unlogged, .. }) in groups.iter_mut().map(|(name, group)| (name, &mut *group)) {
-                let with_offset = |name: SmolStr| Some((topics.get(&*name)?.offset(*number)?, name));
-                let changed = std::mem::take(unlogged).into_iter().filter_map(with_offset);
-                let offsets: Vec<_> = changed.map(|(offset, name)| (name, offset)).collect();
-                self.unlogged.extend(offsets.chunks(MAX_NAMES).map(|offsets| Entry::Offsets {
-                    parent: parent.clone(),
-                    group: group.clone(),
-                    at,
-                    offsets: offsets.to_vec(),
-                }));
+            for (group, of_group) in groups {
+                let names = std::mem::take(&mut of_group.unlogged);
+                self.unlogged.extend(offset_entries((parent, group), topics, of_group, names, at));
             }
         }
+    }
+
+    /// As [`note_offsets`](Self::note_offsets), for one group.
+    pub(crate) fn note_offsets_of(&mut self, parent: &str, group: &str, at: i64) {
+        let Some(Parent { topics, groups, .. }) = self.parents.get_mut(parent) else { return };
+        let Some(of_group) = groups.get_mut(group) else { return };
+        let names = std::mem::take(&mut of_group.unlogged);
+        self.unlogged.extend(offset_entries((parent, group), topics, of_group, names, at));
     }
 
     /// Calls those who wait for the messages before a position.
@@ -339,6 +348,33 @@ impl State {
             }
         }
     }
+}
+
+/// The entries with a group's offsets and batches in those of `names` in which it has an offset.
+pub(super) fn offset_entries(
+    (parent, group): (&str, &str),
+    topics: &IndexMap<Box<str>, LiteTopic>,
+    of_group: &Group,
+    names: impl IntoIterator<Item = SmolStr>,
+    at: i64,
+) -> Vec<Entry> {
+    let with_offset = |name: SmolStr| Some((topics.get(&*name)?.offset(of_group.number)?, name));
+    let (mut positions, mut entries) = (names.into_iter().filter_map(with_offset).peekable(), Vec::new());
+    while positions.peek().is_some() {
+        let (mut offsets, mut batches, mut batch_bytes) = (Vec::new(), Vec::new(), 0);
+        while offsets.len() < MAX_NAMES
+            && batch_bytes < MAX_BATCH_BYTES
+            && let Some((offset, name)) = positions.next()
+        {
+            if let Some(saved) = of_group.batches.get(&name).map(Batch::saved) {
+                batch_bytes += saved.bytes();
+                batches.push((name.clone(), saved));
+            }
+            offsets.push((name, offset));
+        }
+        entries.push(Entry::Offsets { parent: parent.into(), group: group.into(), at, offsets, batches });
+    }
+    entries
 }
 
 #[cfg(test)]

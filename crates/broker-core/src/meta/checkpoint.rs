@@ -53,6 +53,22 @@ impl TableCheckpoint {
         }
     }
 
+    /// Moves past a set of changes. Orderly pops record their offsets all the time, so such a set causes no write.
+    pub(crate) fn advance(&self, position: i64, has_only_offsets: bool) {
+        self.current.lock().position = Some(position);
+        if !has_only_offsets {
+            self.writer.unpark();
+        }
+    }
+
+    /// Has the position written if [`advance`](Self::advance) has left that out.
+    pub(crate) fn request_save(&self) {
+        let applied = self.applied();
+        if applied != self.saved.lock().position {
+            self.writer.unpark();
+        }
+    }
+
     /// The id of the log that this one is a copy of, or that others copy.
     pub fn log_id(&self) -> Option<String> {
         self.current.lock().log_id.clone()

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// `config/consumerOrderInfo.json`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct OrderInfos {
+pub struct OrderInfos {
     /// By `topic@group` and queue.
     table: BTreeMap<String, BTreeMap<i32, OrderInfo>>,
 }
@@ -37,18 +37,19 @@ pub(crate) struct OrderInfo {
     visible_at: BTreeMap<i64, i64>,
     #[serde(rename = "popTime")]
     pub(crate) pop_time: i64,
-    /// The offsets whose next delivery does not count as an attempt.
-    #[serde(skip)]
+    /// The offsets whose next delivery does not count as an attempt. Apache's broker ignores this and the next fields.
+    #[serde(rename = "hb", skip_serializing_if = "Vec::is_empty")]
     handed_back: Vec<i64>,
-    #[serde(skip)]
+    #[serde(rename = "p", skip_serializing_if = "Pace::is_at_once")]
     pace: Pace,
     /// The last offset that may have caused a crash which has not been counted against a message yet.
-    #[serde(skip)]
+    #[serde(rename = "s", skip_serializing_if = "Option::is_none")]
     last_suspect: Option<i64>,
 }
 
 /// How a consumer goes through a batch. That decides which message loses an attempt when the batch expires.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum Pace {
     /// It may start all messages at once, so each loses one.
     #[default]
@@ -59,6 +60,12 @@ pub enum Pace {
     /// become suspects, and are delivered with [`AfterAck`](Self::AfterAck) next. If that batch expires at a suspect,
     /// both crashes count against it.
     AheadOfAcks,
+}
+
+impl Pace {
+    fn is_at_once(&self) -> bool {
+        *self == Self::AtOnce
+    }
 }
 
 impl OrderInfos {
@@ -76,6 +83,12 @@ impl OrderInfos {
         let current = self.table.entry(format!("{topic}@{group}")).or_default().entry(queue_id).or_default();
         *current = batch.after(current);
         current
+    }
+
+    /// Applies a record of the change log.
+    pub(crate) fn adopt(&mut self, group: &str, topic: &str, queue_id: i32, batch: Option<OrderInfo>) {
+        let Some(batch) = batch else { return self.remove(group, topic, queue_id) };
+        self.table.entry(format!("{topic}@{group}")).or_default().insert(queue_id, batch);
     }
 
     pub(crate) fn remove(&mut self, group: &str, topic: &str, queue_id: i32) {
@@ -124,6 +137,16 @@ impl OrderInfo {
 
     pub(crate) fn taken_at(self, pace: Pace) -> Self {
         Self { pace, ..self }
+    }
+
+    /// A copy without the attempt id, whose length the client chooses.
+    pub(crate) fn without_attempt(&self) -> Self {
+        Self { attempt_id: None, ..self.clone() }
+    }
+
+    /// When it was popped, or an invisible time was last changed.
+    pub(crate) fn last_changed_ms(&self) -> i64 {
+        self.last_changed
     }
 
     pub(crate) fn pace(&self) -> Pace {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::delay_offsets::DelayOffsets;
 use super::locks::HeldLock;
 use super::offset_tables::{Digests, OffsetTables};
+use super::order_info::OrderInfos;
 use super::schedules::progress::ScheduleProgress;
 
 /// The numbers under which [`Digests`] has those of whole tables. They follow the buckets of the offsets, and a master
@@ -38,6 +39,9 @@ pub struct Progress {
     pub unchanged: BTreeSet<u32>,
     /// The queue locks of orderly consumers.
     pub locks: Vec<HeldLock>,
+    /// The batches of orderly pops.
+    #[serde(default)]
+    pub batches: OrderInfos,
     /// Offsets of the delay levels.
     pub delays: DelayOffsets,
     /// The timer checkpoint, if the master has timers.

@@ -20,6 +20,7 @@ use crate::meta::Meta;
 use crate::meta::creators::Kind;
 use crate::meta::generation::Generation;
 use crate::meta::journal::Key;
+use crate::meta::order_info::OrderInfo;
 use crate::meta::request_modes::RequestMode;
 use crate::meta::schedules::Schedule;
 use crate::meta::versions::{Item, Version};
@@ -70,6 +71,9 @@ pub(crate) enum Change {
         reset: Option<i64>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         generation: Option<Generation>,
+        /// What an orderly pop has in flight in the queue.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        batch: Option<OrderInfo>,
     },
     Lock {
         group: String,
@@ -135,7 +139,8 @@ impl Change {
             Key::Mode { group, topic } => Self::Mode(meta.request_modes.get(&meta.config(), &group, &topic)),
             Key::Offset { group, topic, queue_id } => {
                 let (offset, reset, generation) = meta.offsets.entry(&group, &topic, queue_id);
-                Self::Offset { group, topic, queue_id, offset, reset, generation }
+                let batch = meta.order_infos.lock().batch(&group, &topic, queue_id).cloned();
+                Self::Offset { group, topic, queue_id, offset, reset, generation, batch }
             }
             Key::Lock { group, queue } => Self::Lock { holder: meta.locks.holder(&group, &queue), group, queue },
             Key::Deletion { topic, position } => Self::Deletion { topic, position },

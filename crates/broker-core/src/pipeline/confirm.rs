@@ -119,6 +119,37 @@ impl Writer {
         self.meta.config().replication.controller_mode
     }
 
+    /// Appends the offsets and batches of an orderly group in these queues, if this broker has a change log.
+    pub(crate) fn record_batches<'a>(
+        &self,
+        group: &str,
+        queues: impl IntoIterator<Item = (&'a str, i32)>,
+    ) -> Result<Ticket, Refusal> {
+        if !self.meta.journal.is_recording() {
+            // Under a controller every master records, so this broker is none.
+            return if self.has_controller() { Err(self.replicas.not_master()) } else { Ok(Ticket::default()) };
+        }
+        let key = |(topic, queue_id): (&str, i32)| Key::Offset { group: group.into(), topic: topic.into(), queue_id };
+        self.meta.journal.restore(queues.into_iter().map(key));
+        self.batch_ticket(self.record_changes(false))
+    }
+
+    /// What the response to a change of an ordered batch waits for, once the change was appended or that has failed.
+    ///
+    /// A broker that has stopped writing refuses, so the consumer repeats its request at the next master. Without enough
+    /// replicas or space the consumer goes on, because only a duplicate is at stake. The change then stays pending, and
+    /// the service that appends it later reports a failure.
+    pub(super) fn batch_ticket(&self, appended: Result<Ticket, Refusal>) -> Result<Ticket, Refusal> {
+        match appended {
+            // The whole log, because another thread may have appended the change.
+            Ok(_) if self.check_confirmable().and_then(|()| self.acks.check_capacity()).is_ok() => {
+                Ok(self.ticket(self.store.max_physical_offset()))
+            }
+            Err(refusal) if !*self.writable.read() => Err(refusal),
+            _ => Ok(Ticket::default()),
+        }
+    }
+
     /// Appends the journal's changes. What cannot be written stays in the journal.
     pub(crate) fn record_changes(&self, even_if_empty: bool) -> Result<Ticket, Refusal> {
         let _recording = self.recording.lock();
@@ -176,7 +207,9 @@ impl Writer {
         }
         let mut batch = encode(&self.store, &self.meta, &lines, self.clock.now_ms())?;
         let ticket = self.put(&mut batch)?;
-        self.meta.set_change_position(ticket.end);
+        let has_only_offsets = count > 0 && keys.range(..count).all(|key| matches!(key, Key::Offset { .. }));
+        self.meta.checkpoint.advance(ticket.end, has_only_offsets);
+        self.meta.offsets.set_position(Some(ticket.end));
         keys.drain(..count);
         Ok(ticket)
     }

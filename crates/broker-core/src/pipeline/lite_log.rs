@@ -1,4 +1,4 @@
-//! Writes the changes of lite topics' offsets and subscriptions to the log.
+//! Writes the changes of lite topics' offsets, batches and subscriptions to the log.
 
 use rocketmq_codec::Refusal;
 
@@ -16,6 +16,15 @@ impl Writer {
         let ticket = self.log_entries(state)?;
         state.note_offsets(self.store.max_physical_offset());
         Ok(ticket.and(self.log_entries(state)?))
+    }
+
+    /// Appends the offsets and batches of one group that are not in the log.
+    pub(crate) fn record_lite_batches(&self, state: &mut State, parent: &str, group: &str) -> Result<Ticket, Refusal> {
+        let logged = self.log_entries(state).and_then(|_| {
+            state.note_offsets_of(parent, group, self.store.max_physical_offset());
+            self.log_entries(state)
+        });
+        self.batch_ticket(logged)
     }
 
     fn log_entries(&self, state: &mut State) -> Result<Ticket, Refusal> {

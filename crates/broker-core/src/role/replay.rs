@@ -56,12 +56,13 @@ pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
     };
     let mut unreadable = 0;
     let apply = |set: ChangeSet| {
-        let mut has_replayed_pops = false;
+        let (mut has_replayed_pops, mut has_only_offsets) = (false, true);
         for change in set.changes() {
             let Ok(change) = change else {
                 unreadable += 1;
                 continue;
             };
+            has_only_offsets &= matches!(change, Change::Offset { .. });
             let is_progress = matches!(
                 change,
                 Change::Offset { .. }
@@ -85,7 +86,7 @@ pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
                 forget_readers(writer, &topic);
             }
         }
-        meta.checkpoint.set_applied(tables_at.max(set.end));
+        meta.checkpoint.advance(tables_at.max(set.end), has_only_offsets);
         meta.offsets.set_position(Some(progress_at.max(set.end)));
         Ok(())
     };
@@ -132,9 +133,9 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
             meta.groups.adopt(&name, config, forbidden);
         }
         Change::Mode(mode) => meta.request_modes.set(mode),
-        Change::Offset { group, topic, queue_id, offset, reset, generation } => {
+        Change::Offset { group, topic, queue_id, offset, reset, generation, batch } => {
             meta.offsets.adopt(&group, &topic, queue_id, (offset, reset, generation));
-            meta.order_infos.lock().remove(&group, &topic, queue_id);
+            meta.order_infos.lock().adopt(&group, &topic, queue_id, batch);
         }
         Change::Lock { group, queue, holder } => meta.locks.adopt(group, queue, holder),
         Change::Deletion { topic, position } => {

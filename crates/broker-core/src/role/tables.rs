@@ -102,6 +102,7 @@ impl DerivedState for ChangeLog {
         // First: the slave replays the change log from their position over all the rest.
         progress.offsets = meta.offsets.tables();
         progress.locks = meta.locks.held();
+        progress.batches = meta.order_infos.lock().clone();
         (progress.deletions, progress.cutoffs) = (store.deletions().into(), Some(store.cutoffs()));
         progress.restored_ms = store.restored_ms();
         progress.doubts = store.doubts();
@@ -124,6 +125,7 @@ impl DerivedState for ChangeLog {
         store.raise_cutoffs(&progress.cutoffs.take().unwrap_or_default())?;
         meta.offsets.replace(take(&mut progress.offsets));
         meta.locks.replace(take(&mut progress.locks));
+        *meta.order_infos.lock() = take(&mut progress.batches);
         // The records that are newer than this progress. Their users were fetched when they arrived.
         replay::catch_up(writer).map_err(|refusal| refusal.remark)?;
         if durably { Ok(store.save_cutoffs()?) } else { Ok(()) }

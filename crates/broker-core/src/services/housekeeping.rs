@@ -70,6 +70,7 @@ pub(crate) fn write_offsets(writer: Arc<Writer>, clients: Arc<Clients>) -> impl 
         let Writer { clock, meta, stats, .. } = &*writer;
         meta.consumer_filters.update(&clients.consumers.filters_by_properties(), clock.now_ms());
         if !is_last {
+            meta.checkpoint.request_save();
             persist_tables(meta, stats, WritePolicy::Periodic);
         }
         Ok(Duration::from_millis(meta.config().flush_consumer_offset_interval.max(1)))

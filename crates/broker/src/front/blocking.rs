@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
 use super::gate::admit;
+use super::pop_ack::record_acks;
 use super::send::store_batch;
 use super::served::served;
 use super::shared_send::refuse_rest;
@@ -124,6 +125,7 @@ fn serve(front: &Front, connection: &Arc<Connection>, session: &mut Session, fra
             }
         }
         counted = served(request, &handled, &responses);
+        record_acks(core, connection, session, &mut responses);
         store_batch(front, connection, session, &mut responses);
     }
     if !responses.is_empty() {

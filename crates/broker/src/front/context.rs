@@ -13,6 +13,7 @@ use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::ops::traffic::Served;
 use rocketmq_codec::{Command, SerializeType, Waits, request_code};
 use rocketmq_remoting::{Client, Connection};
+use smol_str::SmolStr;
 use tokio::sync::{Notify, Semaphore};
 
 use super::channel::RemotingChannel;
@@ -159,6 +160,8 @@ pub(crate) struct Session {
     /// The sends of the current read, and how to respond to each.
     pub(super) batch: SendBatch,
     pub(super) pending_sends: Vec<PendingSend>,
+    /// The acks of lite topics in the current read. Each is a request, and those of a group share one append.
+    pub(super) pending_acks: Vec<PendingAcks>,
     /// The current request has done a part of its work, and comes again after the other connections had their turn.
     pub(super) is_unfinished: bool,
     /// The current request has sends that share a frame, and continues with this one on a thread that may block.
@@ -188,6 +191,15 @@ pub(super) struct PendingSend {
     pub(super) due: Option<Duration>,
     /// What a client that obeys waits gets instead of a delay.
     pub(super) waits: Waits,
+}
+
+/// Acks of a lite group that are applied, and whose responses wait for their record.
+#[derive(Debug)]
+pub(super) struct PendingAcks {
+    pub(super) group: SmolStr,
+    pub(super) parent: SmolStr,
+    /// Encoded as SUCCESS.
+    pub(super) responses: Vec<u8>,
 }
 
 /// The request that a response is for.

@@ -70,7 +70,7 @@ pub(super) fn send_when_acknowledged(
 }
 
 /// The same responses with the code, remark and cause of a refusal.
-fn refused(mut frames: &[u8], refusal: &Refusal) -> Vec<u8> {
+pub(super) fn refused(mut frames: &[u8], refusal: &Refusal) -> Vec<u8> {
     let remark = if refusal.remark.is_empty() { None } else { Some(&*refusal.remark) };
     let mut out = Vec::with_capacity(frames.len());
     while let Ok(Some(total)) = frame_length(frames, MAX_FRAME_BYTES) {

@@ -1,5 +1,7 @@
 //! Acknowledging popped messages and changing their invisible time: 200051, 200151, 200053.
 
+use std::sync::Arc;
+
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::lite::ack::{Attempts, GroupTopic, HandBack};
@@ -9,10 +11,11 @@ use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
 use rocketmq_codec::header::{AckMessageRequestHeader, ChangeInvisibleTimeResponseHeader};
 use rocketmq_codec::message::{InvalidHandle, ReceiptHandle};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::{Handled, header, json_body, needed};
+use rocketmq_remoting::Connection;
+use rocketmq_remoting::reply::{Handled, header, json_body, needed, succeed_empty};
 
-use super::context::Call;
-use super::deferred::acknowledge;
+use super::context::{Call, PendingAcks, Session};
+use super::deferred::{acknowledge, refused, send_when_acknowledged};
 
 /// Messages of one batch acknowledgement.
 const MAX_BATCH_MESSAGES: usize = 65_536;
@@ -20,11 +23,30 @@ const MAX_BATCH_MESSAGES: usize = 65_536;
 pub(super) fn ack_message(call: Call<'_>) -> Handled {
     let fields: AckMessageRequestHeader<'_> = header(call.request)?;
     let (topic, handle) = handle_of(&fields)?;
-    let ticket = match lite_place(call.core, &fields) {
-        Some(place) => lite::ack::ack(call.core, place, &handle).map(|()| Ticket::default()),
-        None => ack::ack(call.core, &fields.consumer_group, topic, &[handle]),
-    }?;
-    acknowledge(call, ticket, |_| {})
+    let Some(place) = lite_place(call.core, &fields) else {
+        let ticket = ack::ack(call.core, &fields.consumer_group, topic, &[handle])?;
+        return acknowledge(call, ticket, |_| {});
+    };
+    lite::ack::ack(call.core, place, &handle)?;
+    let (pending, GroupTopic { group, parent, .. }) = (&mut call.session.pending_acks, place);
+    if !pending.last().is_some_and(|last| last.group == group && last.parent == parent) {
+        pending.push(PendingAcks { group: group.into(), parent: parent.into(), responses: Vec::new() });
+    }
+    match pending.last_mut() {
+        Some(last) if !call.request.is_oneway() => succeed_empty(call.request, &mut last.responses),
+        _ => Ok(()),
+    }
+}
+
+/// Records the session's acks of lite topics, and responds now or when their ticket allows it.
+pub(super) fn record_acks(core: &Core, connection: &Arc<Connection>, session: &mut Session, out: &mut Vec<u8>) {
+    for PendingAcks { group, parent, responses } in std::mem::take(&mut session.pending_acks) {
+        match lite::ack::record(core, &group, &parent) {
+            Ok(ticket) if ticket.is_ready() || responses.is_empty() => out.extend(responses),
+            Ok(ticket) => send_when_acknowledged(core, connection, (ticket, None), responses),
+            Err(refusal) => out.extend(refused(&responses, &refusal)),
+        }
+    }
 }
 
 pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
@@ -83,12 +105,11 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
         Some(place) if fields.hands_back == Some(true) => {
             let (used_attempts, failure) = (fields.used_attempts, fields.failure.as_deref());
             let how = HandBack { wait_ms: invisible_time, used_attempts, failure };
-            lite::ack::hand_back(core, place, &handle, how).map(|changed| (changed, Ticket::default()))
+            lite::ack::hand_back(core, place, &handle, how)
         }
         Some(place) => {
             let renewed_by = (fields.renews == Some(true)).then_some(&*channel);
             lite::ack::change_invisible_time(core, place, &handle, invisible_time, attempts, renewed_by)
-                .map(|changed| (changed, Ticket::default()))
         }
         _ if fields.failure.is_some() || fields.failed == Some(true) => {
             ack::retry_after(core, group, topic, &handle, invisible_time, fields.failure.as_deref())

@@ -19,6 +19,7 @@ use super::context::{Call, Front, ReplyTo, Session};
 use super::drain::note_client;
 use super::forward::{Forwarding, Routing, routing};
 use super::gate::admit;
+use super::pop_ack::record_acks;
 use super::send::store_batch;
 use super::send_reply::refuse_send;
 use super::served::served;
@@ -98,6 +99,7 @@ impl Service for Front {
                 session.served.extend(served(request, &handled, burst.reply.get(before..).unwrap_or_default()));
             }
         }
+        record_acks(core, connection, session, burst.reply);
         if blocked.is_some() || !store_batch(self, connection, session, burst.reply) {
             burst.wait_for(serve_in_order(self, connection, session, blocked));
         }

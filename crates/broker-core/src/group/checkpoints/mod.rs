@@ -30,7 +30,6 @@ use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::derived::DerivedState;
 use crate::limits;
-use crate::meta::progress::Progress;
 use crate::pipeline::writer::{Ticket, Writer};
 use crate::services::runner::Attempt;
 pub(crate) use in_flight::SourceName;
@@ -391,12 +390,6 @@ impl DerivedState for Checkpoints {
         };
         Ok(state.log.is_needed_before(store, &state.in_flight, position)?
             || !revive::with_messages_before(store, &state.in_flight, position, 1)?.is_empty())
-    }
-
-    fn adopt(&self, writer: &Writer, _: &mut Progress, _: bool) -> Attempt {
-        // The batches of orderly pops are from this broker's own time as master.
-        writer.meta.order_infos.lock().forget(|_, _| true);
-        Ok(())
     }
 }
 

@@ -59,12 +59,12 @@ pub fn ack_existing(core: &Core, group: &str, topic: &str, handles: &[ReceiptHan
             let name = &lite::ack::name_of(core, group, topic, handle)?;
             lite::ack::ack(core, GroupTopic { group, parent: topic, name }, handle)?;
         }
-        return Ok(Acked { too_late, ..Acked::default() });
+        return Ok(Acked { ticket: lite::ack::record(core, group, topic)?, invalid: None, too_late });
     }
     core.groups.checkpoints.check_loaded()?;
     core.writer.acks.check_capacity()?;
     let (mut acks, mut indexes_of_acks) = (Vec::with_capacity(handles.len()), Vec::with_capacity(handles.len()));
-    let (mut indexes, mut outcome) = (0.., Ok(()));
+    let (mut indexes, mut outcome, mut orderly_queues) = (0.., Ok(()), Vec::new());
     for same_queue in handles.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
         let located = locate(core, group, topic, &same_queue[0]);
         for (handle, index) in same_queue.iter().zip(&mut indexes) {
@@ -80,7 +80,10 @@ pub fn ack_existing(core: &Core, group: &str, topic: &str, handles: &[ReceiptHan
                 }
                 orderly_or_invalid => {
                     too_late.extend(has_expired(core, group, topic, handle).then_some(index));
-                    outcome = outcome.and(orderly_or_invalid.and_then(|source| ack_orderly(core, &source, handle)));
+                    outcome =
+                        outcome.and(orderly_or_invalid.and_then(|source| {
+                            ack_orderly(core, &source, handle).map(|()| orderly_queues.push(source))
+                        }));
                 }
             }
         }
@@ -89,8 +92,9 @@ pub fn ack_existing(core: &Core, group: &str, topic: &str, handles: &[ReceiptHan
         true => Ok(Ticket::default()),
         false => core.groups.checkpoints.ack(&acks, |at| _ = too_late.insert(indexes_of_acks[at])),
     };
+    let recorded = record_batches(core, group, &orderly_queues);
     wake_limited(&core.writer, group);
-    Ok(Acked { ticket: ticket?, invalid: outcome.err(), too_late })
+    Ok(Acked { ticket: ticket?.and(recorded?), invalid: outcome.err(), too_late })
 }
 
 /// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. With `suspend` the redelivery does not count
@@ -189,8 +193,7 @@ fn change<'a>(
         let place = GroupTopic { group, parent: topic, name: &lite::ack::name_of(core, group, topic, handle)? };
         let attempts = Attempts::of(redelivery.is_suspended);
         let renewed_by = redelivery.renewed_by.map(Arc::as_ref);
-        let changed = lite::ack::change_invisible_time(core, place, handle, invisible_time, attempts, renewed_by)?;
-        return Ok((changed, Ticket::default()));
+        return lite::ack::change_invisible_time(core, place, handle, invisible_time, attempts, renewed_by);
     }
     check_invisible_time(invisible_time)?;
     core.writer.acks.check_capacity()?;
@@ -210,7 +213,7 @@ fn change<'a>(
         core.waiters.serve_queue(group, &source.topic, source.queue_id);
         wake_limited(&core.writer, group);
         let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
-        return Ok((ReceiptHandle { invisible_time, ..*handle }, Ticket::default()));
+        return Ok((ReceiptHandle { invisible_time, ..*handle }, record_batches(core, group, &[source])?));
     }
     let receipt = core.groups.checkpoints.renew(source, handle, invisible_time, redelivery)?;
     if redelivery.has_failed || redelivery.is_suspended {
@@ -234,7 +237,8 @@ pub fn dead_letter(
         let place = GroupTopic { group, parent: topic, name: &lite::ack::name_of(core, group, topic, handle)? };
         let copied = to_dead_letters(core, group, lite::ack::position_of(core, place, handle)?, failure)?;
         core.waiters.wake_arrived(&mut Vec::new());
-        return lite::ack::ack(core, place, handle).map(|()| copied);
+        lite::ack::ack(core, place, handle)?;
+        return Ok(copied.and(lite::ack::record(core, group, topic)?));
     }
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     check_offset(&source, handle, min..max)?;
@@ -310,7 +314,8 @@ fn ack_orderly(core: &Core, source: &SourceName, handle: &ReceiptHandle<'_>) -> 
                 })?;
                 (next_offset, batch.pending().next().is_none())
             }
-            // A crash or a failover lost the batch. Apache's broker moves past any offset then, and so skips unacknowledged messages.
+            // A crash or an earlier release lost the batch. Apache's broker moves past any offset then, and so skips
+            // unacknowledged messages.
             None if offset == committed => (offset + 1, true),
             None => return Ok(()),
         };
@@ -321,4 +326,11 @@ fn ack_orderly(core: &Core, source: &SourceName, handle: &ReceiptHandle<'_>) -> 
     }
     core.waiters.serve_queue(group, topic, queue_id);
     Ok(())
+}
+
+fn record_batches(core: &Core, group: &str, queues: &[SourceName]) -> Result<Ticket, Refusal> {
+    if queues.is_empty() {
+        return Ok(Ticket::default());
+    }
+    core.writer.record_batches(group, queues.iter().map(|source| (&*source.topic, source.queue_id)))
 }

@@ -1,4 +1,4 @@
-//! What a member does with a popped message of a lite topic.
+//! What a member does with a popped message of a lite topic. Respond when the returned ticket allows it.
 
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
 use crate::ops::pop::check_invisible_time;
 use crate::pipeline::delivery::read_record;
+use crate::pipeline::writer::Ticket;
 
 /// A lite topic as one group consumes it.
 #[derive(Debug, Clone, Copy)]
@@ -83,6 +84,8 @@ pub(crate) fn position_of(
 }
 
 /// Moves the group to the first unacknowledged message of the batch. A handle that is acknowledged already or replaced has no effect.
+///
+/// The caller has to [`record`] it before it responds, which it does once for many acks.
 pub fn ack(
     core: &Core,
     GroupTopic { group, parent, name }: GroupTopic<'_>,
@@ -101,7 +104,7 @@ pub fn ack(
         let acked = match batches.get(&name) {
             Some(batch) if batch.info.pop_time != handle.pop_time || offset < committed => return Ok(()),
             Some(_) => batches.change(&name, now_ms, |batch| ack_in(batch, offset)).flatten(),
-            // A restart or a failover has lost the batch.
+            // A crash has lost the batch, or an earlier release has not logged it.
             None if offset == committed && handle.visible_at() > now_ms => Some((offset + 1, true)),
             None => return Ok(()),
         };
@@ -124,6 +127,11 @@ pub fn ack(
     drop(no_pops);
     core.waiters.wake_called(&mut Vec::new());
     outcome?
+}
+
+/// Appends a group's changed offsets and batches, so that the next master has them.
+pub fn record(core: &Core, group: &str, parent: &str) -> Result<Ticket, Refusal> {
+    core.writer.lite.serve(|state| core.writer.record_lite_batches(state, parent, group))?
 }
 
 /// Returns where the group continues, and whether the batch can go; `None` if the message is not in the batch.
@@ -161,7 +169,7 @@ pub fn change_invisible_time<'a>(
     invisible_time: i64,
     attempts: Attempts,
     renewed_by: Option<&dyn ClientChannel>,
-) -> Result<ReceiptHandle<'a>, Refusal> {
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
     check_invisible_time(invisible_time)?;
     let (name, offset, now_ms) = (SmolStr::from(name), handle.queue_offset, core.clock.now_ms());
     core.writer.lite.serve(|State { parents, called, .. }| {
@@ -180,7 +188,7 @@ pub fn change_invisible_time<'a>(
         });
     })?;
     core.waiters.wake_called(&mut Vec::new());
-    Ok(handle_after(handle, invisible_time, now_ms))
+    Ok((handle_after(handle, invisible_time, now_ms), record(core, group, parent)?))
 }
 
 /// How a member gives back the rest of a batch. All of it is about the first of those messages.
@@ -202,7 +210,7 @@ pub fn hand_back<'a>(
     GroupTopic { group, parent, name }: GroupTopic<'_>,
     handle: &ReceiptHandle<'a>,
     HandBack { wait_ms, used_attempts, failure }: HandBack<'_>,
-) -> Result<ReceiptHandle<'a>, Refusal> {
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
     check_invisible_time(wait_ms)?;
     let (name, offset, now_ms) = (SmolStr::from(name), handle.queue_offset, core.clock.now_ms());
     core.writer.lite.serve(|State { parents, called, failures, .. }| {
@@ -225,17 +233,19 @@ pub fn hand_back<'a>(
         });
     })?;
     core.waiters.wake_called(&mut Vec::new());
-    Ok(handle_after(handle, wait_ms, now_ms))
+    Ok((handle_after(handle, wait_ms, now_ms), record(core, group, parent)?))
 }
 
-/// A restart or a failover loses the batches. A valid handle of a name's next message stands for one, as in [`ack`].
+/// A valid handle of a name's next message stands for a batch that the log lacks, as in [`ack`].
 fn restore_lost_batch(parent: &mut Parent, group: &str, name: &SmolStr, handle: &ReceiptHandle<'_>, now_ms: i64) {
-    let Some((group, topic)) = parent.groups.get_mut(group).zip(parent.topics.get(&**name)) else { return };
-    let is_next = handle.queue_offset == topic.start(group.number) && handle.queue_offset < topic.span.next;
-    if group.batches.get(name).is_none() && is_next && handle.visible_at() > now_ms {
+    let Some((of_group, topic)) = parent.groups.get_mut(group).zip(parent.topics.get(&**name)) else { return };
+    let is_next = handle.queue_offset == topic.start(of_group.number) && handle.queue_offset < topic.span.next;
+    if of_group.batches.get(name).is_none() && is_next && handle.visible_at() > now_ms {
         let info = OrderInfo::new(&[handle.queue_offset], None, handle.pop_time, handle.invisible_time, now_ms);
         // The position of any of the name's messages tells its batch from the others.
-        group.batches.insert(name, Batch::new(info, topic.span.last_position), now_ms);
+        of_group.batches.insert(name, Batch::new(info, topic.span.last_position), now_ms);
+        // A batch is logged with the offset of its name.
+        parent.commit(group, name, handle.queue_offset);
     }
 }
 
@@ -250,7 +260,7 @@ fn change_held(
 ) {
     let is_held = |batch: &Batch| batch.info.pop_time == handle.pop_time && batch.is_with_member(handle.queue_offset);
     if group.batches.get(name).is_some_and(is_held) {
-        group.batches.change(name, now_ms, edit);
+        group.change_batch(name, now_ms, edit);
         group.call_if_room(called);
         group.offer(name, called);
     }

@@ -151,7 +151,15 @@ impl LitePop {
         {
             rate.spend(popped.messages.len(), core.clock.uptime());
         }
-        lite.serve(|state| self.end(state, names, pop_time))?;
+        lite.serve(|state| {
+            if !names.is_empty() {
+                // The response does not wait for the ticket. A member has one pop in flight, so each wait for the disk
+                // or a replica would idle its workers, and only a duplicate after a crash is at stake.
+                core.writer.record_lite_batches(state, parent, group)?;
+            }
+            self.end(state, names, pop_time);
+            Ok::<_, Refusal>(())
+        })??;
         if missing > 0 {
             let (topic, group) = (parent.to_owned(), group.to_string());
             core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: missing });
@@ -299,7 +307,7 @@ impl LitePop {
 
 /// Opens a name that a pop has taken whose response the client has not got. That uses no attempt.
 fn take_back_undelivered(group: &mut Group, name: &SmolStr, attempt_id: &str, now_ms: i64, called: &mut Vec<u64>) {
-    group.batches.change(name, now_ms, |batch| {
+    group.change_batch(name, now_ms, |batch| {
         let first = batch.info.pending().next();
         if let Some(first) = first
             && batch.info.is_attempt(Some(attempt_id))

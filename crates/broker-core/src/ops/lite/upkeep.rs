@@ -19,7 +19,7 @@ use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
 
-/// How long an ack may be missing from the log, and how much later than asked a name may open.
+/// How long a change that no response waits for may be missing from the log, and how much later than asked a name may open.
 const ROUND: Duration = Duration::from_millis(100);
 /// A round comes early for a rate, but not sooner than this, because each one appends to the log.
 const SHORTEST_ROUND: Duration = Duration::from_millis(10);
@@ -37,6 +37,7 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
         let now = core.clock.uptime();
         if expired_at.is_none() {
             take_over_from_apache(&core)?;
+            core.writer.lite.serve(|state| time_waits(&core, state))?;
         }
         if now >= *expired_at.get_or_insert(now) + Duration::from_millis(core.meta.config().lite_ttl_check_interval) {
             let is_settled = now - since >= Duration::from_millis(core.meta.config().min_lite_ttl);
@@ -51,6 +52,12 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
         let pause = core.writer.lite.serve(|state| open_due(&core, state))?;
         core.waiters.wake_called(&mut Vec::new());
         Ok(log(&core).map(|_| pause)?)
+    }
+}
+
+fn time_waits(core: &Core, state: &mut State) {
+    for group in state.parents.values_mut().flat_map(|parent| parent.groups.values_mut()) {
+        group.batches.time_waits(core.connection_clock().uptime(), core.clock.now_ms());
     }
 }
 
@@ -101,7 +108,7 @@ fn waits_before(state: &State, parent: &str, position: i64) -> Vec<(SmolStr, Smo
     waits
 }
 
-/// Appends the offsets that have changed.
+/// Appends the offsets and batches that have changed.
 pub fn log(core: &Core) -> Result<Ticket, Refusal> {
     if core.writer.lite.serving_since().is_none() {
         return Ok(Ticket::default());

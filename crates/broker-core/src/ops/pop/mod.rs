@@ -176,6 +176,9 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     let mut ticket = Ticket::default();
     if request.orderly {
         close_queues(core, request, &taken, &mut popped);
+        // As in a lite group, the response does not wait for the ticket.
+        let queues = taken.iter().map(|Taken { source, .. }| (&*source.topic, source.queue_id));
+        core.writer.record_batches(&request.group, queues)?;
     } else {
         // A pop that cannot be confirmed would hide its messages, and use up an attempt.
         core.writer.check_confirmable()?;

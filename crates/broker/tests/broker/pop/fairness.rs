@@ -23,6 +23,13 @@ struct Turn {
     failure: Option<String>,
 }
 
+impl Turn {
+    fn fields(&self) -> Vec<(&str, &str)> {
+        let place = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0"), ("liteTopic", &*self.name)];
+        [&place[..], &[("offset", &*self.offset), ("extraInfo", &*self.handle)]].concat()
+    }
+}
+
 fn turns(response: &Received) -> Vec<Turn> {
     assert!([SUCCESS, POLLING_TIMEOUT].contains(&response.code), "{response:?}");
     let mut counts = response.optional("orderCountInfo").unwrap_or_default().split(';');
@@ -60,9 +67,7 @@ impl Peer {
     }
 
     fn settle(&mut self, code: i32, turn: &Turn, more: &[(&str, &str)]) {
-        let place = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0"), ("liteTopic", &*turn.name)];
-        let message = [("offset", &*turn.offset), ("extraInfo", &*turn.handle)];
-        let response = self.call(code, &[&place[..], &message, more].concat(), &[]);
+        let response = self.call(code, &[&turn.fields(), more].concat(), &[]);
         assert_eq!(response.code, SUCCESS, "{}", response.remark);
     }
 
@@ -156,10 +161,89 @@ fn the_rest_of_a_turn_goes_to_the_end_of_the_line() {
 }
 
 #[test]
-fn a_restarted_broker_takes_the_wait_of_a_batch_that_it_has_lost() {
-    let mut scene = Scene::tenants(&[], &["a0", "a1"]);
+fn a_running_batch_stays_with_its_member_through_a_restart_or_a_kill() {
+    for end in [Scene::restart, Scene::kill] {
+        let mut scene = Scene::tenants(&[("+limit.inflight", "2")], &["a0", "a1", "b0", "c0"]);
+        let running = scene.peer.take(&[]);
+        assert_eq!(texts(&running), ["a0", "a1", "b0"]);
+        scene.send_lite("a", &["a2"]);
+        let mut scene = end(scene, "");
+        assert!(scene.peer.take(&[]).is_empty(), "two names are in flight");
+
+        scene.advance(30_000);
+        scene.peer.finish(&running[1]);
+        scene.peer.settle(CHANGE_MESSAGE_INVISIBLETIME, &running[0], &[("invisibleTime", "60000")]);
+        let mut scene = end(scene, "");
+        assert_eq!(scene.peer.change_attributes(&[("-limit.inflight", "")]).code, SUCCESS);
+        scene.advance(29_999);
+        assert_eq!(texts(&scene.peer.take(&[])), ["c0"]);
+        scene.advance(1);
+        let expired = scene.peer.take(&[]);
+        assert_eq!((texts(&expired), expired[0].attempts), (vec!["b0"], 1), "its member has died");
+
+        scene.peer.finish(&running[0]);
+        let mut scene = end(scene, "");
+        assert_eq!(texts(&scene.peer.take(&[])), ["a2"]);
+    }
+}
+
+#[test]
+fn a_wait_keeps_its_end_its_attempts_and_its_failure_through_a_restart_or_a_kill() {
+    for end in [Scene::restart, Scene::kill] {
+        let mut scene = Scene::tenants(&[], &["a0", "a1"]);
+        let first = scene.peer.take(&[]);
+        scene.peer.hand_back(&first[0], "5000", &[("usedAttempts", "3"), ("failure", "it broke")]);
+        let mut scene = end(scene, "");
+        // A renewal that the hand-back has overtaken.
+        scene.peer.settle(CHANGE_MESSAGE_INVISIBLETIME, &first[1], &[("invisibleTime", "60000")]);
+        scene.advance(4_999);
+        assert!(scene.peer.take(&[]).is_empty());
+        scene.advance(1);
+        let again = scene.peer.take(&[]);
+        assert_eq!((texts(&again), again[0].attempts, again[1].attempts), (vec!["a0", "a1"], 3, 0));
+        assert_eq!(again[0].failure.as_deref(), Some("it broke"));
+    }
+}
+
+#[test]
+fn acks_within_a_batch_survive_a_kill_and_those_of_one_read_share_a_record() {
+    let mut scene = Scene::tenants(&[], &["a0", "a1", "a2", "b0", "b1"]);
+    let running = scene.peer.take(&[]);
+    let records = |peer: &mut Peer| -> i64 {
+        let place = [("topic", "rmq_sys_LITE_LOG"), ("queueId", "0")];
+        peer.call(GET_MAX_OFFSET, &place, &[]).field("offset").parse().unwrap()
+    };
+    let before = records(&mut scene.peer);
+    let acks = [0, 1, 3].map(|index| scene.peer.frame(ACK_MESSAGE, &running[index].fields(), &[]));
+    scene.peer.write(&acks.concat());
+    acks.iter().for_each(|_| assert_eq!(scene.peer.receive().code, SUCCESS));
+    assert_eq!(records(&mut scene.peer), before + 1);
+
+    let mut scene = scene.kill("");
+    scene.send_lite("a", &["a3"]);
+    scene.peer.finish(&running[2]);
+    assert_eq!(texts(&scene.peer.take(&[])), ["a3"]);
+    scene.advance(60_000);
+    assert_eq!(texts(&scene.peer.take(&[])), ["a3", "b1"]);
+}
+
+#[test]
+fn an_inherited_wait_ends_in_real_time_although_the_clock_for_messages_stands_still() {
+    let mut scene = Scene::tenants(&[], &["a0"]);
     let first = scene.peer.take(&[]);
+    scene.peer.hand_back(&first[0], "5000", &[]);
     let mut scene = scene.restart("");
+    assert!(scene.peer.take(&[]).is_empty());
+    until("the wait ends", || {
+        scene.connection_clock.advance(Duration::from_secs(1));
+        !scene.peer.take(&[]).is_empty()
+    });
+}
+
+#[test]
+fn a_broker_takes_the_wait_of_a_batch_that_its_log_lacks() {
+    let mut scene = Scene::tenants(&[], &["a0", "a1"]);
+    let first = Scene::tenants(&[], &["a0", "a1"]).peer.take(&[]);
     scene.peer.hand_back(&first[0], "5000", &[("usedAttempts", "1")]);
     assert!(scene.peer.take(&[]).is_empty());
     scene.advance(5_000);

@@ -33,8 +33,12 @@ impl Scene {
 
     /// At most two messages, invisible for a minute.
     fn pop_lite(&mut self) -> Received {
+        self.pop_lite_up_to("2")
+    }
+
+    fn pop_lite_up_to(&mut self, count: &str) -> Received {
         let who = [("clientId", "c"), ("consumerGroup", "G"), ("topic", "T"), ("bornTime", "0")];
-        let how = [("maxMsgNum", "2"), ("invisibleTime", "60000"), ("pollTime", "0"), ("attemptId", "")];
+        let how = [("maxMsgNum", count), ("invisibleTime", "60000"), ("pollTime", "0"), ("attemptId", "")];
         self.peer.call(POP_LITE_MESSAGE, &[who, how].concat(), &[])
     }
 
@@ -58,7 +62,7 @@ impl Scene {
         names.map(|it| format!("{}:{}", it["name"].as_str().unwrap(), it["maxOffset"])).collect()
     }
 
-    fn kill(self, settings: &str) -> Self {
+    pub(super) fn kill(self, settings: &str) -> Self {
         self.fs.kill_process();
         drop(self.server);
         Self::open(self.fs, self.clock, settings)
@@ -106,17 +110,27 @@ fn a_restart_or_a_kill_keeps_messages_subscriptions_and_logged_offsets() {
         scene.subscribe(&["a"]);
         let popped = scene.pop_lite();
         ["0", "1"].iter().for_each(|offset| scene.ack_lite(&popped, "a", offset));
-        // A subscription is logged before its response, and takes the offsets along.
         scene.subscribe(&["b"]);
         assert_eq!(texts(&scene.pop_lite()), ["a2"]);
 
         let mut scene = end(scene, "");
+        scene.advance(MINUTE);
         assert_eq!(texts(&scene.pop_lite()), ["a2"]);
         scene.send_lite("a", &["a3"]);
         scene.send_lite("b", &["b0"]);
         assert_eq!(texts(&scene.pop_lite()), ["b0"]);
         assert_eq!(scene.read_lite("a"), ["a0", "a1", "a2", "a3"]);
     }
+}
+
+#[test]
+fn a_batch_that_no_log_file_can_hold_does_not_hold_up_later_records() {
+    let mut scene = Scene::start("mappedFileSizeCommitLog=1024");
+    let names: Vec<_> = (0..16).map(|name| name.to_string()).collect();
+    names.iter().for_each(|name| scene.send_lite(name, &["job"]));
+    scene.subscribe(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(texts(&scene.pop_lite_up_to("32")).len(), names.len());
+    assert_eq!(scene.subscribe(&["later"]), SUCCESS);
 }
 
 #[test]

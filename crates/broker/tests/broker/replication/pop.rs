@@ -72,3 +72,28 @@ fn the_new_master_keeps_the_limit_of_messages_in_flight() {
     let state: serde_json::Value = crate::support::parse(&b.call(GET_DELIVERY_STATE, &place).body);
     assert_eq!([&state["stage"], &state["failure"]], ["failed", "too large"]);
 }
+
+#[test]
+fn the_new_master_keeps_an_orderly_batch_with_its_consumer() {
+    let orderly = [FOR_AN_HOUR[0], ("order", "true"), ("maxMsgNums", "2")];
+    let (controller, a, b) = pair("");
+    ["acked", "running", "next"].into_iter().for_each(|body| assert_eq!(a.send(body), SUCCESS));
+    let popped = a.peer().pop(&orderly);
+    a.peer().ack(&popped[0]);
+    let renewed = a.peer().change(&popped[1], "7200000", &[]);
+    controller.0.lock().cut_off.insert(1);
+    let fs = a.power_cut();
+    controller.elect(2, &b);
+    let mut worker = b.peer();
+    assert!(worker.pop(&orderly).is_empty());
+
+    // A slave that was away gets the batch too.
+    controller.0.lock().cut_off.clear();
+    let a = controller.start(1, fs, "");
+    controller.until_in_sync(&[1, 2]);
+    controller.elect(1, &a);
+    let mut worker = a.peer();
+    assert!(worker.pop(&orderly).is_empty());
+    worker.ack(&renewed);
+    assert_eq!(bodies(&worker.pop(&orderly)), ["next"]);
+}
