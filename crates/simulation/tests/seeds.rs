@@ -60,7 +60,7 @@ mod scenario {
     }
 
     #[test]
-    fn waiting_tenants_hold_up_no_other_and_return_within_the_limits_after_a_failover() {
+    fn waiting_tenants_hold_up_no_other_and_keep_their_waits_through_a_hand_over() {
         run("waiting-tenants");
     }
 

@@ -14,7 +14,7 @@ use crate::random_run::run_workloads;
 use crate::workloads::message::Message;
 
 const TOPIC: &str = "Mails";
-const WORKLOADS: [&str; 5] = ["waiting", "transactions", "pop", "schedules", "offsets"];
+const WORKLOADS: [&str; 6] = ["waiting", "transactions", "pop", "lite", "schedules", "offsets"];
 
 fn plans() -> [Plan; 2] {
     let cluster = Plan { has_only_planned_stops: true, ..Plan::fixed(Layout::PLAIN) };
