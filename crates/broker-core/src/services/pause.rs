@@ -36,6 +36,16 @@ impl Rounds {
         Some(Running(self))
     }
 
+    /// As [`begin`](Self::begin), for a request. Nobody is woken.
+    pub(crate) fn try_begin(&self) -> Option<Running<'_>> {
+        let mut state = self.0.lock();
+        if state.pauses > 0 {
+            return None;
+        }
+        state.running += 1;
+        Some(Running(self))
+    }
+
     pub(crate) fn pause(self: &Arc<Self>) -> Pause {
         self.0.lock().pauses += 1;
         Pause(Arc::clone(self))

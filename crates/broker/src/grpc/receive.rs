@@ -32,6 +32,7 @@ use super::proto::{
 };
 use super::route::{may_create, own_topic};
 use super::status::{Outcome, ensure};
+use crate::cluster::master_location::Place;
 
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(20);
 /// The time that a response gets to reach the client before its deadline.
@@ -166,7 +167,8 @@ async fn from_successor(call: &Call, request: &ReceiveMessageRequest, ends_at: D
 }
 
 fn status_is_of_role(call: &Call, status: &Status) -> bool {
-    !call.grpc.core.is_master() && status.code() == Code::InternalServerError
+    let is_elsewhere = !call.grpc.core.is_master() || call.grpc.master.place() == Place::Changing;
+    is_elsewhere && status.code() == Code::InternalServerError
 }
 
 /// Waits until earlier responses have been read. Returns false if the receive ends first.

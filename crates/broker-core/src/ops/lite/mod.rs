@@ -5,7 +5,7 @@ pub mod members;
 pub mod pop;
 pub mod pull;
 pub(super) mod reset;
-pub mod upkeep;
+pub(crate) mod upkeep;
 
 use std::sync::Arc;
 

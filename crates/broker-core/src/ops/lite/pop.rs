@@ -28,7 +28,7 @@ pub use crate::meta::order_info::Pace;
 use crate::ops::backlog::recent_from;
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
-use crate::ops::pop::{PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
+use crate::ops::pop::{PopRequest, Popped, PoppedMessage, begin_ordered, check_amounts, vouch_for};
 use crate::ops::quotas::reads::{self, Reader};
 
 /// Names that a pass of a wildcard group offers at a time.
@@ -104,6 +104,7 @@ impl LitePop {
     fn once(&self, core: &Core, may_block: bool, records: &mut Vec<u8>) -> Result<Outcome<Popped>, Refusal> {
         let (PopRequest { group, invisible_time, .. }, parent) = (&self.request, self.request.topic());
         let (lite, reader) = (&core.writer.lite, check_read(core, group, parent)?);
+        let _running = begin_ordered(core)?;
         let _exclusive = core.groups.pop_locks.lock(group, parent);
         let group_limits = GroupLimits::of(&reader.group.attributes);
         let rate = group_limits.and_then(|limits| core.groups.rate_allowance(group, limits));

@@ -109,7 +109,7 @@ fn waits_before(state: &State, parent: &str, position: i64) -> Vec<(SmolStr, Smo
 }
 
 /// Appends the offsets and batches that have changed.
-pub fn log(core: &Core) -> Result<Ticket, Refusal> {
+fn log(core: &Core) -> Result<Ticket, Refusal> {
     if core.writer.lite.serving_since().is_none() {
         return Ok(Ticket::default());
     }

@@ -32,6 +32,7 @@ use crate::meta::offsets::Offsets;
 use crate::meta::order_info::OrderInfo;
 use crate::names;
 use crate::pipeline::writer::Ticket;
+use crate::services::pause::Running;
 use crate::subscription::Subscription;
 
 /// Messages of one pop; a checkpoint has a bit for each.
@@ -151,6 +152,7 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     check_amounts(request)?;
     let checked = check_pop(core, request)?;
     core.writer.acks.check_capacity()?;
+    let _running = request.orderly.then(|| begin_ordered(core)).transpose()?;
     let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
     let allowance = checked.allowance(core, request);
     let mut reading = Reading::new(core, request, &checked, true, records);
@@ -200,6 +202,14 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     }
     super::quotas::reads::charge(core, request.reader(), records.len());
     Ok((popped, ticket))
+}
+
+/// Refuses an orderly or lite pop during a planned stop, which in turn waits until the result is dropped.
+///
+/// The response to such a pop does not wait for the slaves. A held pop that is woken after they have confirmed the end
+/// of the log would deliver a batch that the next master delivers too.
+pub(super) fn begin_ordered(core: &Core) -> Result<Running<'_>, Refusal> {
+    core.rounds.try_begin().ok_or_else(|| core.not_master())
 }
 
 pub(super) fn check_amounts(request: &PopRequest) -> Result<(), Refusal> {

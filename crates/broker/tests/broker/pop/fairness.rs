@@ -228,6 +228,26 @@ fn acks_within_a_batch_survive_a_kill_and_those_of_one_read_share_a_record() {
 }
 
 #[test]
+fn a_held_pop_takes_nothing_while_the_master_hands_over() {
+    let mut scene = Scene::tenants(&[], &[]);
+    let mut held = scene.held_lite(&[]);
+    let _controller = scene.begin_hand_over();
+    scene.send_lite("a", &["a0"]);
+    assert_eq!(held.receive().code, SERVICE_NOT_AVAILABLE);
+
+    // No other master is elected.
+    scene.connection_clock.advance(Duration::from_secs(2));
+    let mut popped = Vec::new();
+    until("pops are served again", || {
+        scene.connection_clock.advance(Duration::from_millis(5));
+        let response = scene.peer.call(POP_LITE_MESSAGE, &fields_of_pop(&[]), &[]);
+        popped = if response.code == SUCCESS { turns(&response) } else { Vec::new() };
+        !popped.is_empty()
+    });
+    assert_eq!((texts(&popped), popped[0].attempts), (vec!["a0"], 0));
+}
+
+#[test]
 fn an_inherited_wait_ends_in_real_time_although_the_clock_for_messages_stands_still() {
     let mut scene = Scene::tenants(&[], &["a0"]);
     let first = scene.peer.take(&[]);

@@ -49,6 +49,17 @@ impl Scene {
         Self::open_through(fs.process(), fs, clock, settings)
     }
 
+    /// Returns the connection that has announced it. `peer` then counts as forwarded, so its requests do not wait.
+    fn begin_hand_over(&mut self) -> Peer {
+        assert_eq!(self.peer.call(FORWARD_FOR_CLIENT, &[("client", "127.0.0.9:1000")], &[]).code, SUCCESS);
+        let mut controller = self.server.connect();
+        let frame = controller.frame(PREPARE_HAND_OVER, &[], &[]);
+        controller.write(&frame);
+        // Requests of a connection are handled in order.
+        assert_eq!(controller.call(GET_BROKER_CONFIG, &[], &[]).code, SUCCESS);
+        controller
+    }
+
     /// `process` is the broker's view of `fs`.
     fn open_through(process: Arc<dyn Fs>, fs: Arc<FaultFs>, clock: Arc<VirtualClock>, settings: &str) -> Self {
         let (directory, mut events) = (Arc::new(tempfile::TempDir::new().unwrap()), Arc::default());

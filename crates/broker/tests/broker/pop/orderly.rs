@@ -62,3 +62,12 @@ fn a_reset_opens_the_queue_and_a_clock_step_does_not_keep_it_closed() {
     scene.advance(30_000);
     assert_eq!(bodies(&jobs(&next.receive())), ["c"]);
 }
+
+#[test]
+fn only_an_orderly_pop_is_refused_while_the_master_hands_over() {
+    let mut scene = Scene::start("");
+    scene.create_topic("");
+    let _controller = scene.begin_hand_over();
+    assert_eq!(scene.peer.call(POP_MESSAGE, &pop_fields(&[("order", "true")]), &[]).code, SERVICE_NOT_AVAILABLE);
+    assert!(scene.peer.pop(&[]).is_empty());
+}
