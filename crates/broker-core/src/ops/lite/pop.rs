@@ -28,7 +28,7 @@ pub use crate::meta::order_info::Pace;
 use crate::ops::backlog::recent_from;
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
-use crate::ops::pop::{PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
+use crate::ops::pop::{PopRequest, Popped, PoppedMessage, begin_ordered, check_amounts, vouch_for};
 use crate::ops::quotas::reads::{self, Reader};
 
 /// Names that a pass of a wildcard group offers at a time.
@@ -104,6 +104,7 @@ impl LitePop {
     fn once(&self, core: &Core, may_block: bool, records: &mut Vec<u8>) -> Result<Outcome<Popped>, Refusal> {
         let (PopRequest { group, invisible_time, .. }, parent) = (&self.request, self.request.topic());
         let (lite, reader) = (&core.writer.lite, check_read(core, group, parent)?);
+        let _running = begin_ordered(core)?;
         let _exclusive = core.groups.pop_locks.lock(group, parent);
         let group_limits = GroupLimits::of(&reader.group.attributes);
         let rate = group_limits.and_then(|limits| core.groups.rate_allowance(group, limits));
@@ -151,7 +152,15 @@ impl LitePop {
         {
             rate.spend(popped.messages.len(), core.clock.uptime());
         }
-        lite.serve(|state| self.end(state, names, pop_time))?;
+        lite.serve(|state| {
+            if !names.is_empty() {
+                // The response does not wait for the ticket. A member has one pop in flight, so each wait for the disk
+                // or a replica would idle its workers, and only a duplicate after a crash is at stake.
+                core.writer.record_lite_batches(state, parent, group)?;
+            }
+            self.end(state, names, pop_time);
+            Ok::<_, Refusal>(())
+        })??;
         if missing > 0 {
             let (topic, group) = (parent.to_owned(), group.to_string());
             core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: missing });
@@ -299,7 +308,7 @@ impl LitePop {
 
 /// Opens a name that a pop has taken whose response the client has not got. That uses no attempt.
 fn take_back_undelivered(group: &mut Group, name: &SmolStr, attempt_id: &str, now_ms: i64, called: &mut Vec<u64>) {
-    group.batches.change(name, now_ms, |batch| {
+    group.change_batch(name, now_ms, |batch| {
         let first = batch.info.pending().next();
         if let Some(first) = first
             && batch.info.is_attempt(Some(attempt_id))
