@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SHORT_DRAIN_MS } from '../../../ts/consumer/queues/hand-over.js'
-import { LitePullConsumer, MessageQueue, NameServer, type PushConsumer, startServer } from '../../../ts/index.js'
+import { Admin, LitePullConsumer, MessageQueue, NameServer, type PushConsumer, startServer } from '../../../ts/index.js'
 import { encodeFrame } from '../../../ts/native.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { NOT_FOUND, OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
@@ -88,6 +88,17 @@ describe('an orderly member that has lost its connection', { concurrency: true }
     assert.deepEqual([isCut, stage.calls], [true, bodies.map(body => `a ${body}`)])
   })
 
+  it('goes on where it was a second time, although its offsetStore has no offset yet', async t => {
+    const { stage, options, whileCutOff } = await openBehindLink(t)
+    const offsetStore = { readOffset: () => undefined, persist: () => undefined }
+    const member = await stage.join('a', { ...options, orderly: true, offsetStore })
+    for (const body of ['one', 'two', 'three']) {
+      await whileCutOff(member, () => stage.send([body]))
+      await stage.called(`a ${body}`)
+    }
+    assert.deepEqual(stage.calls, ['a one', 'a two', 'a three'])
+  })
+
   it('follows a reset to an offset that it has sent itself', async t => {
     const { stage, options, whileCutOff } = await openBehindLink(t)
     await stage.send(['one'])
@@ -134,10 +145,21 @@ async function openWithTwoMasters(t: TestContext) {
   await until('both have registered', async () => (await stage.admin.brokers.list()).length === 2)
   await stage.admin.topics.create(stage.name, { readQueueNums: 1, writeQueueNums: 1 }, { brokers: ['b'] })
   const queue = new MessageQueue(stage.name, 'a', 0)
-  async function restart(assigned: () => Promise<readonly MessageQueue[]>, meanwhile?: () => unknown): Promise<void> {
+  /** @param unseen changes the master's data, while no member can reach it */
+  async function restart(
+    assigned: () => Promise<readonly MessageQueue[]>,
+    meanwhile?: () => unknown,
+    unseen?: (admin: Admin) => Promise<void>
+  ): Promise<void> {
     await a.shutdown()
     await meanwhile?.()
     await until('the queue is given up', async () => !(await assigned()).some(({ key }) => key === queue.key))
+    if (unseen !== undefined) {
+      await using alone = await startServer({ dataDir: directory.path, config: { brokerName: 'a' } })
+      await using admin = new Admin({ namesrvAddr: alone.nameServerAddress })
+      await admin.start()
+      await unseen(admin)
+    }
     a = await startA()
     await until('it is assigned again', async () => (await assigned()).some(({ key }) => key === queue.key))
   }
@@ -165,6 +187,23 @@ describe('a member whose queue leaves the route during a restart', { concurrency
       assert.deepEqual(stage.calls, ['x slow', 'x ahead', ...('orderly' in kind ? ['x waiting'] : []), 'x later'])
     })
   }
+
+  it('skips nothing of a topic that was created again, although its offset was still 0', async t => {
+    const { stage, restart } = await openWithTwoMasters(t)
+    const onError = allow(OUTAGE, NOT_FOUND, /still being handled/, /recreated|created again/)
+    const options = { ...RARE_COMMITS, onError, awaitTerminationMillisWhenShutdown: 300 }
+    const member = await stage.join('x', options)
+    await stage.send(['slow', 'old'])
+    await stage.called('x old')
+    await restart(queuesOf(member), undefined, async admin => {
+      await admin.topics.delete(stage.name)
+      await admin.topics.create(stage.name, { readQueueNums: 1, writeQueueNums: 1 })
+    })
+    await stage.send(['first', 'second', 'third'])
+    await stage.called('x third')
+    stage.finish('slow')
+    assert.deepEqual(stage.calls.slice(2), ['x first', 'x second', 'x third'])
+  })
 
   for (const [autoCommit, expected] of [
     [true, ['one', 'three']],

@@ -403,7 +403,9 @@ export class Assignment {
     const { offsets, explicitCommit } = this.#context
     const offset = explicitCommit ? offsets.readFromMemory(mq) : reader.consumedOffset
     if (offset < 0 || continuity.topicWasMissing) return
-    const finished = explicitCommit ? [] : processQueue.finishedAhead
+    // Only the last message that was read can show that the queue is still the same.
+    const lastRead = continuity.last?.offset ?? -1
+    const finished = explicitCommit ? [] : processQueue.finishedAhead.filter(each => each <= lastRead)
     const expectedOffsets = expected ?? offsets.expectedInStore(mq)
     this.#unstored.set(mq.key, { mq, offset, finished, expectedOffsets, continuity })
   }
@@ -461,7 +463,7 @@ export class Assignment {
     if (resetTo !== undefined) return this.#restart(mq, resetTo, true, previous)
     if (interrupted?.reader.processQueue.dropped === false) {
       const isUntouched = this.#isUntouched(mq, stored, interrupted.expectedOffsets)
-      if (isUntouched) return this.#resume(interrupted.reader, handOver.lockOf!(mq)!)
+      if (isUntouched) return this.#resume(interrupted.reader, handOver.lockOf!(mq)!, stored)
     }
     const unstored = this.#unstored.get(mq.key)
     const own = unstored && this.#isUntouched(mq, stored, unstored.expectedOffsets) ? unstored : undefined
@@ -469,14 +471,16 @@ export class Assignment {
     const isNewGroup = offsets.readFromMemory(mq) < 0
     // Recorded now, so that the next owner continues here if nothing is consumed until then.
     if (!explicitCommit || own !== undefined) offsets.update(mq, offset, false)
+    offsets.noteStart(mq, stored)
     const continuity = (previous ?? own)?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
     const finished = [...(own?.finished ?? []), ...(skipsFinished ? passedOn : [])]
     this.#startReader(mq, { offset, isNewGroup, continuity, finished }, previous)
   }
 
-  #resume(reader: QueueReader, lock: QueueLock): void {
+  #resume(reader: QueueReader, lock: QueueLock, stored: number): void {
     const { messageQueue: mq } = reader
     this.#context.offsets.update(mq, reader.consumedOffset, false)
+    this.#context.offsets.noteStart(mq, stored)
     this.#readers.set(mq.key, reader)
     reader.resume(lock)
   }

@@ -132,6 +132,14 @@ export class PullTask implements QueueReader {
     return this.processQueue.messageCount === 0 ? this.#nextOffset : this.processQueue.minOffset
   }
 
+  /**
+   * Whether a replaced queue would make this reader skip messages. One that starts at offset 0 would skip those that
+   * its predecessor has finished.
+   */
+  get #hasPast(): boolean {
+    return this.#nextOffset > 0 || this.continuity.last !== undefined
+  }
+
   #pullLater(delayMs: number): void {
     timers.clearTimeout(this.#timer)
     this.#timer = timers.setTimeout(() => this.read(), delayMs)
@@ -165,7 +173,7 @@ export class PullTask implements QueueReader {
     const { memoryLimit } = this.#context
     if (blocked && memoryLimit.isReached) memoryLimit.wait(this)
     else memoryLimit.stopWaiting(this)
-    const wantsProbe = (this.continuity.needsProbe(blocked) && this.#nextOffset > 0) || blocked
+    const wantsProbe = (this.continuity.needsProbe(blocked) && this.#hasPast) || blocked
     if (blocked && !this.continuity.isProbeDue) {
       this.#pullLater(this.#context.isSuspended() ? SUSPENDED_MS : FLOW_CONTROL_MS)
       // Many workers can empty a full queue long before that timer.
@@ -184,7 +192,7 @@ export class PullTask implements QueueReader {
     const { instance, config } = this.#context
     const { continuity } = this
     const offset = this.#nextOffset
-    if (!continuity.mayBeReplaced || offset === 0) return true
+    if (!continuity.mayBeReplaced || !this.#hasPast) return true
     const generation = this.#context.generation(this.#mq)
     const fields = probeFields(config, this.#mq, continuity.probeOffset(offset), generation)
     const batch = await pullOnce(instance.remoting, address, fields, instance.waitOptions(), PROBE_ROOM_BYTES)
@@ -312,7 +320,7 @@ export class PullTask implements QueueReader {
       !PULL_RESULTS.has(batch.code) ||
       isStuck(batch, isProbe ? this.continuity.probeOffset(this.#nextOffset) : this.#nextOffset)
     ) {
-      if (batch.code === ResponseCode.TOPIC_NOT_EXIST && this.#nextOffset > 0) this.continuity.topicWasMissing = true
+      if (batch.code === ResponseCode.TOPIC_NOT_EXIST && this.#hasPast) this.continuity.topicWasMissing = true
       this.#failed(new BrokerError(batch.code, batch.remark, this.#mq.brokerName, RequestCode.PULL_MESSAGE))
       return
     }
