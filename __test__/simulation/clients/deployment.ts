@@ -65,7 +65,9 @@ export class Deployment {
 
   /** How often a message is to be handled. */
   callsDue(id: number): number {
-    return FAILING_KINDS.includes(this.kind) && id % FAIL_EVERY === 0 ? 2 : 1
+    // Apache's broker keeps only an offset, so a key that has failed before a shutdown repeats the keys after it.
+    const isExempt = this.kind === 'keyed' && this.world.cluster.likeApache.length > 0
+    return FAILING_KINDS.includes(this.kind) && !isExempt && id % FAIL_EVERY === 0 ? 2 : 1
   }
 
   async startMember(change: Change): Promise<Consumer> {

@@ -2,6 +2,7 @@ import { golden } from '../golden.js'
 
 /** Where the queue offset lies in a record. */
 const QUEUE_OFFSET_AT = 20
+const RECONSUME_TIMES_AT = 72
 
 /** Apache's golden record with these queue offsets, one after the other, as an answer to a pull brings them. */
 export function recordsAt(offsets: readonly number[], name = 'v1'): Buffer {
@@ -12,6 +13,13 @@ export function recordsAt(offsets: readonly number[], name = 'v1'): Buffer {
       return record
     })
   )
+}
+
+/** One such record that has never failed. */
+export function firstDeliveryAt(offset: number): Buffer {
+  const record = recordsAt([offset])
+  record.writeInt32BE(0, RECONSUME_TIMES_AT)
+  return record
 }
 
 /** One such record with WAIT=false, as brokers mark a retry. That replaces its keys, which are as long. */

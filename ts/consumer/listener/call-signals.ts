@@ -25,8 +25,8 @@ export class ListenerContext {
   /** The queue the messages are from. */
   readonly messageQueue: MessageQueue
   /**
-   * Fires when the shutdown starts, or for a call that starts during the shutdown, when that stops waiting. Pass it to
-   * operations that should be cancelled then.
+   * Fires when the shutdown starts, or halfway through its limit for a call that starts during the shutdown. Pass it
+   * to operations that should be cancelled then.
    */
   readonly signal: AbortSignal
 

@@ -1,5 +1,6 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
+import { setMaxListeners } from 'node:events'
 import { ClientStateError, toError } from '../../errors.js'
 import { CallPacer } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -78,6 +79,8 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   readonly #delays = new Set<NodeJS.Timeout>()
   /** The queues whose gaps are being finished, with the end of that. */
   readonly #finishing = new Map<ProcessQueue, Promise<void>>()
+  /** Aborts the calls that have started during the shutdown. */
+  readonly #gapCalls = new AbortController()
   /** One timer finds the timed-out calls of all workers. */
   #timeoutCheck: NodeJS.Timeout | undefined
   #awaitsTurn = false
@@ -96,7 +99,8 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     const { signal, drainedSignal: drained } = this.inFlight
     this.gate = options.gate ?? new CallGate()
     this.gate.watch(() => this.#admitAgain(), signal)
-    for (const each of [signal, drained]) registerConsumer(each, { gate: this.gate, drained })
+    setMaxListeners(0, this.#gapCalls.signal)
+    for (const each of [signal, this.#gapCalls.signal]) registerConsumer(each, { gate: this.gate, drained })
     options.watchGroup?.(signal)
   }
 
@@ -164,9 +168,16 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     this.heldBack = []
     for (const timer of this.#delays) this.cancel(timer)
     const gaps = this.#finishing.size === 0 ? undefined : Promise.all(this.#finishing.values())
+    const endGaps = (): void => {
+      this.#leaveGaps()
+      this.#gapCalls.abort()
+    }
+    // The other half is for those calls to end, and a deployment's grace period has to cover the last commit too.
+    const halfTime = gaps && timers.setTimeout(endGaps, deadlineMs / 2)
     // Calls still time out meanwhile, so that one that hangs does not use up the deadline.
     return this.inFlight.drain(deadlineMs, signal, gaps).finally(() => {
-      this.#leaveGaps()
+      timers.clearTimeout(halfTime)
+      endGaps()
       this.waiting.clear()
       this.limiter?.stop()
       timers.clearTimeout(this.#timeoutCheck)
@@ -193,7 +204,8 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   async #awaitGaps(queue: ProcessQueue, endMs: number): Promise<void> {
     const hasGaps = (): boolean => queue.messageCount > 0 && queue.minOffset < queue.gapsEnd!
-    const mayGoOn = (): boolean => !queue.dropped && this.admits(queue) && timers.now() < endMs
+    const isInTime = (): boolean => timers.now() < endMs && this.limiter?.admitsBefore(endMs) !== false
+    const mayGoOn = (): boolean => !queue.dropped && this.admits(queue) && isInTime()
     while (hasGaps() && mayGoOn() && this.hasWorkIn(queue)) await pause(CHECK_MS)
     queue.drop()
   }
@@ -209,7 +221,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   /** The `signal` of a call that starts now. One that fills a gap during the shutdown must not abort at once. */
   protected get callSignal(): AbortSignal {
-    return this.stopped ? this.inFlight.drainedSignal : this.inFlight.signal
+    return this.stopped ? this.#gapCalls.signal : this.inFlight.signal
   }
 
   /** Those of a queue's next messages that may start. Once there are none, its later ones may not either. */

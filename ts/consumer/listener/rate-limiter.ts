@@ -33,6 +33,11 @@ export class RateLimiter {
     return max - this.#used
   }
 
+  /** Whether a message may start before this time. */
+  admitsBefore(endMs: number): boolean {
+    return this.available() > 0 || this.#expiries[this.#first]! < endMs
+  }
+
   /** A busy limiter returns a few permits in every millisecond, which are taken a moment later. */
   isNearlyUsed(): boolean {
     return this.available() <= this.#expiries.length / 10

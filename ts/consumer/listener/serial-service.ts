@@ -16,6 +16,9 @@ import { isNonRetryable } from './non-retryable-error.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { ListenerWorker } from './worker.js'
 
+/** A hand-over waits for the first retry of a message, unless that takes longer than this. */
+const MAX_AWAITED_PAUSE_MS = 5_000
+
 /** What a service with serial queues needs of its consumer. */
 export interface SerialServiceOptions<Context> extends ListenerServiceOptions<Context> {
   /** Whether the application's code decides on the serial queues. */
@@ -42,8 +45,8 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   readonly #options: SerialServiceOptions<Context>
   /** The non-empty serial queues, by {@link SerialQueue.id}. */
   readonly #serialQueues = new Map<string, SerialQueue>()
-  /** Those that wait for a retry. */
-  readonly #pausing = new Set<SerialQueue>()
+  /** Those that wait for a retry, and whether a hand-over waits for that. */
+  readonly #pausing = new Map<SerialQueue, boolean>()
   /** A turn is one response. */
   readonly #unsorted = new Rotation<Unsorted>()
 
@@ -141,14 +144,22 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     return this.begin(worker, serialQueue, batch)
   }
 
+  override finishGaps(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined {
+    const finished = super.finishGaps(queue, timeoutMs)
+    for (const [serialQueue, isAwaited] of this.#pausing) {
+      if (!isAwaited && serialQueue.processQueue === queue) endGapsAt(serialQueue.peek(1), queue)
+    }
+    return finished
+  }
+
   override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
-    for (const serialQueue of this.#pausing) endGapsAt(serialQueue.peek(1), serialQueue.processQueue)
+    for (const serialQueue of this.#pausing.keys()) endGapsAt(serialQueue.peek(1), serialQueue.processQueue)
     this.#pausing.clear()
     return super.stop(deadlineMs, signal)
   }
 
   protected override hasWorkIn(queue: ProcessQueue): boolean {
-    return super.hasWorkIn(queue) || [...this.#pausing].some(({ processQueue }) => processQueue === queue)
+    return super.hasWorkIn(queue) || [...this.#pausing.keys()].some(({ processQueue }) => processQueue === queue)
   }
 
   /** The worker asks for its next messages when this returns. */
@@ -232,7 +243,12 @@ export abstract class SerialService<Context extends CallContext> extends Listene
       this.#pausing.delete(serialQueue)
       this.resume(serialQueue)
     })
-    if (serialQueue.pause !== undefined) this.#pausing.add(serialQueue)
+    if (serialQueue.pause === undefined) return
+    // A message that has failed twice is likely to go on failing, and its queue's other keys would wait in vain.
+    const next = serialQueue.peek(1)
+    const isAwaited = pauseMs <= MAX_AWAITED_PAUSE_MS && next.every(({ reconsumeTimes }) => reconsumeTimes <= 1)
+    this.#pausing.set(serialQueue, isAwaited)
+    if (!isAwaited) endGapsAt(next, serialQueue.processQueue)
   }
 
   protected resume(serialQueue: SerialQueue): void {

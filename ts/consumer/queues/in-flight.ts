@@ -24,7 +24,7 @@ export class InFlight {
 
   constructor() {
     // All calls of the listener share the signal, and Node.js warns of a leak when more than ten wait on it.
-    setMaxListeners(0, this.signal, this.drainedSignal)
+    setMaxListeners(0, this.signal)
   }
 
   began(queue: HeldMessages): void {

@@ -12,7 +12,7 @@ import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { settle } from '../../../support/fakes/fake-remoting.js'
-import { range, recordsAt } from '../../../support/fakes/records.js'
+import { firstDeliveryAt, range, recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 
 withEndlessSlices()
@@ -67,8 +67,8 @@ class Fixture {
     return new ProcessQueue(new MessageQueue('T', 'a', queueId), new ConsumeStats())
   }
 
-  take(queue: ProcessQueue, offsets: number[]): void {
-    const messages = viewRecords(recordsAt(offsets), FROM)
+  take(queue: ProcessQueue, offsets: number[], records = recordsAt(offsets)): void {
+    const messages = viewRecords(records, FROM)
     queue.put(messages)
     this.service.take(messages, queue)
   }
@@ -261,7 +261,8 @@ describe('an orderly listener by key', () => {
 async function withGaps(t: TestContext) {
   const fixture = new Fixture(t, { keyOf: parity })
   const queue = fixture.queue()
-  fixture.take(queue, [1, 3, 5, 6, 7])
+  const offsets = [1, 3, 5, 6, 7]
+  fixture.take(queue, offsets, Buffer.concat(offsets.map(firstDeliveryAt)))
   await settle()
   await fixture.calls[1]!.end()
   const pass = (ms: number): Promise<void> => (t.mock.timers.tick(ms), settle())
@@ -280,6 +281,41 @@ describe('the gaps of a queue that is given up', () => {
     for (const index of [2, 3, 4]) await fixture.calls[index]!.end()
     await pass(100)
     assert.deepEqual([fixture.offsets, fixture.commits.at(-1), queue.dropped], [[[1], [6], [1], [3], [5]], 7, true])
+  })
+
+  for (const when of ['before', 'during'] as const) {
+    it(`end at a message that has failed a second time ${when} the hand-over`, async t => {
+      const { fixture, queue, pass } = await withGaps(t)
+      await fixture.calls[0]!.end(FAILURE)
+      await pass(1_000)
+      if (when === 'during') void fixture.service.finishGaps(queue, 30_000)
+      await fixture.calls[2]!.end(FAILURE)
+      void fixture.service.finishGaps(queue, 30_000)
+      await pass(100)
+      assert.equal(queue.dropped, true)
+    })
+  }
+
+  it('are left if the rate limit admits no call in time', async t => {
+    const fixture = new Fixture(t, { keyOf: parity, rateLimit: { max: 2, intervalMs: 60_000 } })
+    const queue = fixture.queue()
+    fixture.take(queue, [1, 3, 4])
+    await settle()
+    void fixture.service.finishGaps(queue, 30_000)
+    await settle()
+    assert.equal(queue.dropped, true)
+  })
+
+  it('get half of the time of a shutdown, and then their calls are aborted', async t => {
+    const { fixture, queue, pass } = await withGaps(t)
+    void fixture.service.finishGaps(queue, 30_000)
+    const stopped = fixture.service.stop(30_000)
+    await fixture.calls[0]!.end()
+    await pass(15_000)
+    assert.equal(fixture.calls[2]!.context.signal.aborted, true)
+    await fixture.calls[2]!.end()
+    await pass(100)
+    assert.deepEqual([await stopped, fixture.offsets], [true, [[1], [6], [3]]])
   })
 
   it('reach up to the last running call', async t => {
