@@ -122,6 +122,18 @@ describe('a popped message', () => {
     assert.deepEqual(reports, ['refused'])
   })
 
+  it('shares that timeout with the requests that follow it', async t => {
+    const { leases, message, checkpoint, acks, reports, beDown } = setUp(t)
+    const later = viewRecords(recordsAt([1]), FROM)[0]!
+    leases.hold(later, checkpoint, Date.now())
+    leases.stop()
+    leases.finish([message])
+    await beDown(acks, ACK_RETRY_MS + 100)
+    leases.finish([later])
+    await beDown(acks, 200)
+    assert.deepEqual(reports, ['refused', 'refused'])
+  })
+
   it('keeps a caller of ack() waiting for one timeout, and is acknowledged again afterwards', async t => {
     const { leases, message, acks, beDown } = setUp(t)
     leases.handOut(message, 0)

@@ -19,6 +19,8 @@ export class Repeater {
   readonly #retryForMs: number
   /** From this time on, a lease is no reason to repeat a request. */
   #limitMs = Infinity
+  /** During a shutdown, requests that fail one after the other share one wait. */
+  #failingSinceMs: number | undefined
 
   /** @param retryForMs for how long a request is repeated after its first failure, whatever its lease */
   constructor(retryForMs: number) {
@@ -39,10 +41,13 @@ export class Repeater {
     let earliestEndMs: number | undefined
     for (;;) {
       try {
-        return await request.send()
+        const result = await request.send()
+        this.#failingSinceMs = undefined
+        return result
       } catch (thrown) {
+        if (this.#limitMs !== Infinity) this.#failingSinceMs ??= timers.now()
         // Finding out that a connection is dead takes a whole timeout, and a new one may work at once.
-        earliestEndMs ??= timers.now() + this.#retryForMs
+        earliestEndMs ??= (this.#failingSinceMs ?? timers.now()) + this.#retryForMs
         const endMs = Math.max(earliestEndMs, Math.min(request.leaseEndMs, this.#limitMs))
         const error = asRocketMQError(thrown)
         if (!error.retryable || request.mayRepeat?.(error) === false) throw thrown
