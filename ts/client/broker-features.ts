@@ -19,6 +19,8 @@ export interface Features extends Capabilities {
   readonly compresses?: true
   /** Set if it keeps the claims of unordered members, and ends them with their connections. */
   readonly keepsClaims?: true
+  /** Set if it leaves a message to the member that has a handler for it, although a pop takes all tags. */
+  readonly checksHandles?: true
   /** The longest exact delay of a retry, in milliseconds. Absent if its retries have only delay levels. */
   readonly maxRetryDelayMs?: number
 }
@@ -28,7 +30,7 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
   // Apache's proxy adds its region to each response. Another server without a version may be a proxy too.
   const hasRegion = 'MSG_REGION' in extFields
   const capabilities = capabilitiesOf(version, hasRegion)
-  const { sharedSends, checksOrder, wireCompression, keepsClaims, maxRetryDelayMs } = extFields
+  const { sharedSends, checksOrder, wireCompression, keepsClaims, checksHandles, maxRetryDelayMs } = extFields
   // Every release of ours has sent the version of 5.5.0.
   const isTooOld = !capabilities.hasTimers
   if (isTooOld || sharedSends === undefined) {
@@ -44,6 +46,7 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
     isOwn: true,
     ...(wireCompression === 'true' && { compresses: true }),
     ...(keepsClaims === 'true' && { keepsClaims: true }),
+    ...(checksHandles === 'true' && { checksHandles: true }),
     ...(maxRetryDelayMs !== undefined && { maxRetryDelayMs: Number(maxRetryDelayMs) })
   }
 }

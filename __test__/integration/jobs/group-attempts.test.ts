@@ -59,6 +59,29 @@ describe('the filter of a POP group', { concurrency: true }, () => {
     assert.equal((await next(newer)).tags, 'b')
   })
 
+  it('waits after a restart only for a moment for an older member that does not return', async () => {
+    using directory = new TemporaryDirectory()
+    const dataDir = directory.path
+    {
+      await using setup = await setUp(['T'], { dataDir, ...(await freePorts()) })
+      await using older = await setup.join('g', 'T', 'a || b')
+      await using newer = await setup.join('g', 'T', 'c')
+      newer.subscribe('T', 'a')
+      await older.receive({ waitMs: 0 })
+      const file = join(dataDir, 'config/currentFilters.json')
+      const isSaved = (text: string) => text.includes('"subString":"a"') && text.includes('"subString":"a || b"')
+      await until('both are saved', () => existsSync(file) && isSaved(readFileSync(file, 'utf8')))
+      await setup.producer.send(['b', 'a'].map(tags => ({ topic: 'T', tags, body: tags })))
+      await setup.server.shutdown()
+    }
+    const clock = new VirtualClock()
+    await using setup = await setUp([], { dataDir, clock })
+    await using newer = await setup.join('g', 'T', 'a')
+    assert.deepEqual(await newer.receive({ waitMs: 0 }), [])
+    await clock.advance(6_000)
+    assert.equal((await next(newer)).tags, 'a')
+  })
+
   it('stops an older member at a message that the newest wants, for as long as that one stays', async () => {
     await using setup = await setUp(['T'])
     await using older = await setup.join('g', 'T', 'a')

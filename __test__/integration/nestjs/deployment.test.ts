@@ -79,11 +79,11 @@ describe('the instance that has a handler', { concurrency: true }, () => {
 
 describe('an instance that skips events with POP', () => {
   for (const isOwnBroker of [true, false]) {
-    it(isOwnBroker ? 'is silent on our broker' : "names each pattern once on Apache's broker", async () => {
+    it(isOwnBroker ? 'is silent on our broker' : 'names each pattern once on any other', async () => {
       await using server = await startBehindLink({})
       server.onBrokerConnection(({ down }) => {
         if (isOwnBroker) return
-        down.onBytes = frameReader(({ extFields: { sharedSends: _ours, ...extFields }, ...frame }) =>
+        down.onBytes = frameReader(({ extFields: { checksHandles: _ours, ...extFields }, ...frame }) =>
           down.pass(encodeFrame({ ...frame, extFields }))
         )
       })

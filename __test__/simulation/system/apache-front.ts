@@ -12,6 +12,7 @@ const FEATURE_FIELDS = [
   'checksOrder',
   'wireCompression',
   'keepsClaims',
+  'checksHandles',
   'maxRetryDelayMs',
   'agreement',
   'membersDigest',

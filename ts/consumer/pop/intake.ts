@@ -71,7 +71,7 @@ export class Intake {
     if (message.reconsumeTimes > 0) return true
     const { routes, features } = this.#member.instance
     const address = routes.masterAddress(message.brokerName)
-    if (address === undefined || features.latest(address)?.isOwn !== true) this.#ownFilter.onBlindSkip(message)
+    if (address === undefined || features.latest(address)?.checksHandles !== true) this.#ownFilter.onBlindSkip(message)
     return false
   }
 

@@ -371,6 +371,22 @@ impl ConsumerManager {
         self.expected.write().extract_if(is_over).map(|(group, _)| group).collect()
     }
 
+    /// Forgets the expected filters of groups that pop, if a member has a newer one. Returns those groups.
+    pub(crate) fn stop_expecting_older(&self) -> Vec<String> {
+        let (groups, mut changed) = (self.groups.read(), Vec::new());
+        for (group, expected) in self.expected.write().iter_mut() {
+            let Some(info) = groups.get(group).filter(|info| info.has_popped.load(Ordering::Relaxed)) else { continue };
+            let is_older = |each: &mut Arc<Subscription>| {
+                let current = info.filters.current(&each.data.topic);
+                current.is_some_and(|current| current.data.sub_version > each.data.sub_version)
+            };
+            if expected.extract_if(.., is_older).count() > 0 {
+                changed.push(group.clone());
+            }
+        }
+        changed
+    }
+
     /// By group, the expected filters and those in which members differ, newest first.
     pub(crate) fn contested_filters(&self) -> BTreeMap<String, Vec<SubscriptionData>> {
         let (groups, mut contested) = (self.groups.read(), BTreeMap::<String, Vec<SubscriptionData>>::new());

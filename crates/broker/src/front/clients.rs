@@ -42,6 +42,7 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| {
         frame.header(&response);
         frame.ext_bool("keepsClaims", true);
+        frame.ext_bool("checksHandles", true);
         if config.wire_compression {
             frame.ext_bool("wireCompression", true);
         }
