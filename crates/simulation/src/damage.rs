@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rocketmq_codec::i64_at;
 use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_codec::request_code::DELETE_TOPIC_IN_BROKER;
 use rocketmq_env::Fs;
-use rocketmq_store::record_hash;
+use rocketmq_store::{Fault, record_hash};
 
 use crate::client::{Attempt, Client, until};
 use crate::cluster::Cluster;
@@ -26,6 +27,8 @@ const QUEUES: usize = 3;
 const FLUSHED_POSITION_AT: usize = 4_080;
 
 static TOPICS: AtomicU64 = AtomicU64::new(0);
+/// The file and the byte of each flip in the only copy of a record. Its fillers can outlast the disk that has it.
+static LOST: Mutex<Vec<(PathBuf, u64)>> = Mutex::new(Vec::new());
 
 /// In a cluster that is well. The workloads go on reading, and another node may have to copy the log meanwhile. Whoever
 /// finds the damage, it has to be repaired.
@@ -155,7 +158,18 @@ fn await_repair(cluster: &mut Cluster, host: Host, flips: Vec<Flip>) {
             .find(|flip| disk.has(flip) && has_copy(flip))
             .map_or(Ok(()), |flip| Err(format!("{flip:?} is not repaired")))
     });
-    disk.beyond_repair.lock().extend(flips.into_iter().filter(|flip| disk.has(flip)));
+    for flip in flips.into_iter().filter(|flip| disk.has(flip)) {
+        LOST.lock().push((flip.0.clone(), flip.1));
+        disk.beyond_repair.lock().push(flip);
+    }
+}
+
+/// Whether `store verify` has found a filler for a record of which no node had a good copy. A new replica gets one from
+/// a master that has the damage.
+pub(crate) fn is_filler_for_lost_record(Fault { file, offset, what }: &Fault) -> bool {
+    let Some((len, _)) = what.split_once(" bytes are damaged: a filler ") else { return false };
+    let filler = *offset..offset + len.parse::<u64>().unwrap();
+    LOST.lock().iter().any(|(path, at)| path == file && filler.contains(at))
 }
 
 /// A few, and mostly recent ones, because recovery reads those.

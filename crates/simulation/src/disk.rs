@@ -38,7 +38,7 @@ pub(crate) struct Behavior {
 
 /// A byte of a file, the wrong value that it was given, and the bits in which that differs.
 #[derive(Debug)]
-pub(crate) struct Flip(pub(crate) PathBuf, u64, u8, u8);
+pub(crate) struct Flip(pub(crate) PathBuf, pub(crate) u64, u8, u8);
 
 impl Disk {
     pub(crate) fn new() -> Self {

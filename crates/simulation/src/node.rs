@@ -15,6 +15,7 @@ use rocketmq_server::{Membership, NodeConfig, Peers, plan_groups};
 use serde_json::json;
 
 use crate::client::{ADMIN, ADMIN_PASSWORD, BROKER_PORT, METRICS_PORT, NAME_SERVER_PORT, until};
+use crate::damage::is_filler_for_lost_record;
 use crate::disk::{Disk, STORE};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
@@ -170,7 +171,8 @@ impl Node {
         for BrokerConfig { store, .. } in self.broker_configs() {
             let report = rocketmq_broker::verify(&store, &self.disk.files.process(), |_, _| ()).unwrap();
             trace!("node {} has {} records, and {} in its archive", self.host, report.records, report.archived_records);
-            assert!(report.faults.is_empty(), "store verify finds faults on node {}: {:?}", self.host, report.faults);
+            let faults: Vec<_> = report.faults.iter().filter(|fault| !is_filler_for_lost_record(fault)).collect();
+            assert!(faults.is_empty(), "store verify finds faults on node {}: {faults:?}", self.host);
         }
     }
 
