@@ -55,12 +55,15 @@ export class ScheduleModel {
     const [start, latestWall] = [this.#start, this.time.now.wall + this.time.setBack]
     const fired = new Set<number>()
     let previous = start
+    /** The last message, while all are for times before its creation. The next one may count from there. */
+    let beforeStart: number | undefined
     for (const { schedule, msgId } of messages) {
       const { dueAt, missed } = schedule!
       const [time, skipped] = [dueAt / this.everyMs, (dueAt - previous) / this.everyMs - 1]
       if (!Number.isInteger(time) || dueAt > latestWall) fail(`fired ${time}, which was not due`)
       if (fired.has(dueAt)) fail(`fired ${time} again`)
       fired.add(dueAt)
+      if (previous === start && dueAt <= start) beforeStart = dueAt
       // The clock is back among the times that were passed over.
       if (dueAt <= previous && this.time.wentFarBack) continue
       if (dueAt <= previous) fail(`fired ${time} out of order`)
@@ -70,7 +73,9 @@ export class ScheduleModel {
         ({ from, to }) => previous === from || (this.time.wentFarBack && previous > from && previous <= to)
       )
       const maySkip = isFirst || wasPaused || log.mayHaveGaps
-      if (maySkip ? missed > skipped : missed !== skipped) fail(`skipped ${skipped} before ${time}, not ${missed}`)
+      const countsFromBeforeStart = previous === start && dueAt - (missed + 1) * this.everyMs === beforeStart
+      const isCounted = countsFromBeforeStart || (maySkip ? missed <= skipped : missed === skipped)
+      if (!isCounted) fail(`skipped ${skipped} before ${time}, not ${missed}`)
       if (this.catchUp === 'all' && missed > 0) fail(`missed times before ${time}`)
       if (this.isPaused && dueAt > this.#lastDueAt) fail(`fired ${time} while it was paused`)
       if (!log.mayLoseEnd && (this.#seen.get(dueAt) ?? msgId) !== msgId) fail(`fired ${time} as two messages`)
