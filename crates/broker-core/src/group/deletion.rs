@@ -31,7 +31,7 @@ impl Groups {
         let topics = meta.topics.all();
         topics.iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
         let is_popped = |topic: &&Arc<Topic>| retries::is_pop_owner(topic, group);
-        let is_released = |topic: &&Arc<Topic>| clean_offsets || self.unfinished(group, topic) == 0;
+        let is_released = |topic: &&Arc<Topic>| clean_offsets || matches!(self.unfinished(group, topic), Ok(0));
         let released: Vec<_> = topics.iter().filter(is_popped).filter(is_released).collect();
         if clean_offsets {
             meta.offsets.clean_group(group);
@@ -47,12 +47,12 @@ impl Groups {
     /// Refuses to delete a retry topic in which an existing group has POP retries left, unless their topic is among `all` that go.
     pub(crate) fn check_topic_deletion(&self, topic: &str, all: &[String]) -> Result<(), Refusal> {
         let meta = &self.writer.meta;
-        if let Some(found) = meta.topics.select(topic)
-            && let Some(group) = retries::pop_owners(&found)
-                .filter(|group| all.iter().all(|other| other != names::pop_origin(topic, group).0))
-                .find(|group| meta.groups.get(group).is_some() && self.unfinished(group, &found) > 0)
-        {
+        let Some(found) = meta.topics.select(topic) else { return Ok(()) };
+        for group in retries::pop_owners(&found).filter(|group| meta.groups.get(group).is_some()) {
             let origin = names::pop_origin(topic, group).0;
+            if all.iter().any(|other| other == origin) || self.unfinished(group, &found)? == 0 {
+                continue;
+            }
             let remark = format!(
                 "topic {topic} has retries of group {group} on topic {origin}, and is deleted with either; \
                  to discard them, reset the group's offset in it"
@@ -124,12 +124,13 @@ impl Groups {
         }
     }
 
-    /// How many messages of a topic a group has not read or not acknowledged.
-    fn unfinished(&self, group: &str, topic: &Topic) -> i64 {
+    /// How many messages of a topic a group has not read or not acknowledged. A broker that is not writable, or has
+    /// just started, does not know its messages in flight, and refuses.
+    fn unfinished(&self, group: &str, topic: &Topic) -> Result<i64, Refusal> {
         let (store, name) = (&self.writer.store, topic.name());
         let of_queue = |queue_id, (min, max): (i64, i64)| {
             let offset = self.writer.meta.offsets.backlog_start(group, name, queue_id).unwrap_or(min);
-            (max - offset.max(min)).max(0) + self.checkpoints.in_flight(group, name, queue_id)
+            Ok((max - offset.max(min)).max(0) + self.checkpoints.in_flight(group, name, queue_id)?)
         };
         store.queues_of(name).iter().map(|queue| of_queue(queue.queue_id(), store.offsets(queue))).sum()
     }

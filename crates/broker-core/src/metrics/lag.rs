@@ -44,7 +44,7 @@ type Gauge = (&'static str, &'static str, fn(&Lag) -> i64);
 /// How many messages a group has popped from a queue and not acknowledged. They lie before its offset, unlike those of a pull or of an
 /// orderly pop.
 pub(super) fn popped_in_flight(core: &Core, group: &str, topic: &str, queue_id: i32) -> i64 {
-    core.groups.checkpoints.in_flight(group, topic, queue_id)
+    core.groups.checkpoints.in_flight(group, topic, queue_id).unwrap_or(0)
 }
 
 pub(super) fn write_lags(core: &Core, page: &mut Page) {

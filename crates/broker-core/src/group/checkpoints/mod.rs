@@ -319,8 +319,8 @@ impl Checkpoints {
     }
 
     /// How many messages a group has popped from a queue and not acknowledged. Orderly pops are not counted.
-    pub(crate) fn in_flight(&self, group: &str, topic: &str, queue_id: i32) -> i64 {
-        self.lock().map_or(0, |state| state.in_flight.count(&SourceName::new(group, topic, queue_id)))
+    pub(crate) fn in_flight(&self, group: &str, topic: &str, queue_id: i32) -> Result<i64, Refusal> {
+        Ok(self.lock()?.in_flight.count(&SourceName::new(group, topic, queue_id)))
     }
 
     /// The offsets of those messages, unordered.

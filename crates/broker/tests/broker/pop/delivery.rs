@@ -136,6 +136,32 @@ fn deleting_a_topic_or_a_group_ends_its_messages_in_flight() {
     assert_eq!(bodies(&scene.revived_after(30_000, 0)), ["new"]);
 }
 
+/// A master that has just started is in this state too, until it has read its checkpoints.
+fn read_only_with_a_retry_in_flight() -> Scene {
+    let mut scene = Scene::start("");
+    scene.send(&["a"]);
+    scene.peer.pop(&[]);
+    assert_eq!(bodies(&scene.revived_after(30_000, 0)), ["a"]);
+    scene.server.broker.set_writable(false).unwrap();
+    scene
+}
+
+#[test]
+fn a_read_only_broker_refuses_to_delete_a_retry_topic_with_messages_in_flight() {
+    let mut scene = read_only_with_a_retry_in_flight();
+    let deletion = scene.peer.call(DELETE_TOPIC_IN_BROKER, &[("topic", "%RETRY%CG_T")], &[]);
+    assert!(deletion.remark.contains("read-only now"), "{}: {}", deletion.code, deletion.remark);
+}
+
+#[test]
+fn a_group_that_a_read_only_broker_deletes_without_its_offsets_keeps_its_retries_in_flight() {
+    let mut scene = read_only_with_a_retry_in_flight();
+    scene.succeed(DELETE_SUBSCRIPTIONGROUP, &[("groupName", "CG")], "");
+    scene.server.broker.set_writable(true).unwrap();
+    assert!(scene.peer.pop(&[]).is_empty());
+    assert_eq!(bodies(&scene.revived_after(30_000, 0)), ["a"]);
+}
+
 #[test]
 fn a_shared_retry_topic_keeps_the_retries_of_a_deleted_topic_and_group_from_their_successors() {
     let mut scene = Scene::start("");
