@@ -69,8 +69,9 @@ describe('the filter of a POP group', { concurrency: true }, () => {
       newer.subscribe('T', 'a')
       await older.receive({ waitMs: 0 })
       const file = join(dataDir, 'config/currentFilters.json')
-      const isSaved = (text: string) => text.includes('"subString":"a"') && text.includes('"subString":"a || b"')
-      await until('both are saved', () => existsSync(file) && isSaved(readFileSync(file, 'utf8')))
+      const isSaved = (filter: string) =>
+        existsSync(file) && readFileSync(file, 'utf8').includes(`"subString":"${filter}"`)
+      await until('both are saved', () => isSaved('a') && isSaved('a || b'))
       await setup.producer.send(['b', 'a'].map(tags => ({ topic: 'T', tags, body: tags })))
       await setup.server.shutdown()
     }

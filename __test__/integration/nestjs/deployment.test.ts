@@ -17,6 +17,10 @@ import { until } from '../../support/until.js'
 const IDS = range(0, 12)
 let scenes = 0
 
+const echo = (id: number) => id
+/** Each queue gets both kinds in alternation, so that each instance has to wait for the other. */
+const patternOf = (id: number) => (id % 3 === 0 ? 'order.paid' : 'order.settled')
+
 /** The instances start in the order of `versions`, and the first has the lowest client id. */
 async function sideBySide(versions: readonly (readonly Method[])[], options: Partial<RocketMQServerOptions>) {
   const scene = scenes++
@@ -57,7 +61,6 @@ describe('the instance that has a handler', { concurrency: true }, () => {
       })
 
       it(`answers every request, if the handler is ${change}, with ${consumeMode}`, async () => {
-        const echo = (id: number) => id
         const versions = inOrder([MessagePattern('order.get'), echo], [MessagePattern('order.list'), echo])
         await using scene = await sideBySide(versions, { consumeMode })
         assert.deepEqual(await Promise.all(IDS.map(id => lastValueFrom(scene.client.send('order.list', id)))), IDS)
@@ -70,8 +73,6 @@ describe('the instance that has a handler', { concurrency: true }, () => {
     const handle = (id: number) => void handled.push(id)
     const versions: Method[][] = [[[EventPattern('order.paid'), handle]], [[EventPattern('order.settled'), handle]]]
     await using scene = await sideBySide(versions, { consumeMode: 'POP' })
-    // Each queue gets both kinds in alternation, so that each instance has to wait for the other.
-    const patternOf = (id: number) => (id % 3 === 0 ? 'order.paid' : 'order.settled')
     await Promise.all(IDS.map(id => lastValueFrom(scene.client.emit(patternOf(id), id))))
     await until('all are handled', () => handled.length === IDS.length, { timeoutMs: 10_000 })
   })

@@ -32,11 +32,11 @@ const SLOW_EVERY: Record<HandlerKind, number> = {
   lite: 2
 }
 /** A failure in a batch or a loop would repeat other messages too. */
-const FAILING_KINDS: readonly HandlerKind[] = ['concurrent', 'orderly', 'keyed', 'pop', 'lite']
+const FAILING_KINDS = new Set<HandlerKind>(['concurrent', 'orderly', 'keyed', 'pop', 'lite'])
 const FAIL_EVERY = 13
 const RETRY = { backoff: 1_000 }
 
-/** A service with slow handlers that fail now and then, and otherwise default options. It has its own topic and sender. */
+/** A service with slow handlers that fail now and then, and default options. It has its own topic and sender. */
 export class Deployment {
   /** By the id of a message, the members that were called with it. */
   readonly calls = new Map<number, string[]>()
@@ -67,7 +67,7 @@ export class Deployment {
   callsDue(id: number): number {
     // Apache's broker keeps only an offset, so a key that has failed before a shutdown repeats the keys after it.
     const isExempt = this.kind === 'keyed' && this.world.cluster.likeApache.length > 0
-    return FAILING_KINDS.includes(this.kind) && !isExempt && id % FAIL_EVERY === 0 ? 2 : 1
+    return FAILING_KINDS.has(this.kind) && !isExempt && id % FAIL_EVERY === 0 ? 2 : 1
   }
 
   async startMember(change: Change): Promise<Consumer> {

@@ -148,7 +148,7 @@ export abstract class OffsetStore {
     return entry !== undefined && entry.stored === entry.offset && entry.finished === undefined
   }
 
-  /** Notes where a queue would begin without this member's progress. A store that has no offset yet leads there again. */
+  /** Notes where a queue would begin without this member's progress. A store without an offset leads there again. */
   noteStart(mq: MessageQueue, offset: number): void {
     const entry = this.table.get(mq.key)
     if (entry !== undefined) this.noteSent(entry, offset)

@@ -15,8 +15,8 @@ import type { PoppedMessages } from './popped-messages.js'
 import type { PopRetries } from './retries.js'
 
 /**
- * A member whose pops take every tag, and which applies its filter itself. A broker filters the retries of a pop too, so
- * one whose handler has been removed would vanish. This member's listener gets it.
+ * A member whose pops take every tag, and which applies its filter itself. A broker filters the retries of a pop too,
+ * so one whose handler has been removed would vanish. This member's listener gets it.
  */
 export interface OwnFilter {
   /** The member drops this message, although its broker cannot tell whether another member wants it. */

@@ -77,7 +77,7 @@ export class Leases {
   #lastAck: Promise<unknown> | undefined
 
   /**
-   * @param retryForMs for how long a caller of {@link acknowledge}, or a shutdown, waits for a broker that is unavailable
+   * @param retryForMs for how long a caller of {@link acknowledge}, or a shutdown, waits for an unavailable broker
    * @param sendSoon see {@link AckBatcher}; it has to lead to {@link sendAcks}
    */
   constructor(requests: Settling, retryForMs: number, report: ErrorReporter, sendSoon?: () => void) {

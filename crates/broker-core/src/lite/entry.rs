@@ -63,7 +63,7 @@ impl Entry {
         (record.topic == LITE_TOPIC_LOG.as_bytes() && is_marked()).then(|| serde_json::from_slice(record.body).ok())?
     }
 
-    /// Leaves out batches that would exceed `max_bytes`. With tiny log files, their record would hold up all later ones.
+    /// Leaves out batches that would exceed `max_bytes`. With tiny log files, their record would block later ones.
     fn to_json(&self, max_bytes: u64) -> serde_json::Result<Vec<u8>> {
         let json = serde_json::to_vec(self)?;
         match self {

@@ -136,9 +136,9 @@ impl Writer {
 
     /// What the response to a change of an ordered batch waits for, once the change was appended or that has failed.
     ///
-    /// A broker that has stopped writing refuses, so the consumer repeats its request at the next master. Without enough
-    /// replicas or space the consumer goes on, because only a duplicate is at stake. The change then stays pending, and
-    /// the service that appends it later reports a failure.
+    /// A broker that has stopped writing refuses, so the consumer repeats its request at the next master. Without
+    /// enough replicas or space the consumer goes on, because only a duplicate is at stake. The change then stays
+    /// pending, and the service that appends it later reports a failure.
     pub(super) fn batch_ticket(&self, appended: Result<Ticket, Refusal>) -> Result<Ticket, Refusal> {
         match appended {
             // The whole log, because another thread may have appended the change.

@@ -111,7 +111,7 @@ fn due_ms(writer: &Writer, message: &MessageRecord<'_>, tags_code: i64) -> i64 {
 /// What the service knows about a level.
 struct Level {
     number: i32,
-    /// The uptime of its next turn, so that a busy level does not make the others read their first message all the time.
+    /// The uptime of its next turn, so that a busy level does not make the others keep reading their first message.
     turn: Duration,
     /// Messages before this log position may have been delivered by a process that died before it had passed that on.
     maybe_delivered: i64,

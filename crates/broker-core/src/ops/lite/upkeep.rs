@@ -19,7 +19,8 @@ use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
 
-/// How long a change that no response waits for may be missing from the log, and how much later than asked a name may open.
+/// How long a change that no response waits for may be missing from the log, and how much later than asked a name
+/// may open.
 const ROUND: Duration = Duration::from_millis(100);
 /// A round comes early for a rate, but not sooner than this, because each one appends to the log.
 const SHORTEST_ROUND: Duration = Duration::from_millis(10);
