@@ -260,7 +260,9 @@ pub(super) fn read_queue(
         match outcome(&result, offset) {
             _ if is_stopped && result.next_begin_offset == offset => (response_code::PULL_NOT_FOUND, STOPPED),
             // A slave may lack what the master has, so only the master moves an offset.
-            (response_code::PULL_OFFSET_MOVED, status) if !core.meta.is_master() => {
+            (code, status)
+                if (code == response_code::PULL_OFFSET_MOVED || result.is_expired()) && !core.meta.is_master() =>
+            {
                 result.next_begin_offset = offset;
                 (
                     if offset > result.max_offset {
