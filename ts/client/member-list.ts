@@ -16,6 +16,8 @@ export interface MemberList {
   readonly digest?: string | undefined
   /** While their filters differ, this package's broker names the member that is to read the group's retry queues. */
   readonly retryReader?: string | undefined
+  /** Set by this package's broker if it is stopping or not the master, so that members may have moved on from it. */
+  readonly mayLackMembers?: boolean
 }
 
 /** What a member adds to its request for the list. Apache's broker ignores it. */
@@ -33,14 +35,20 @@ export interface ListRequest {
  * @throws ProtocolError if it has neither a list nor a difference that fits `known`
  */
 export function readMemberList(address: string, response: RemotingCommand, known: MemberList | undefined): MemberList {
-  const { agreement, membersDigest, retryReader } = response.extFields
+  const { agreement, membersDigest, retryReader, mayLackMembers } = response.extFields
   const body = (parseFastJson(response.body, 'the consumer list') ?? {}) as Record<string, unknown>
   const clientIds = body['consumerIdList'] ?? (known && changed(known.clientIds, body['joined'], body['left']))
   if (!areIds(clientIds)) {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
     throw new ProtocolError(`${address} responded to request ${code} without a consumerIdList`)
   }
-  return { clientIds, agreement: agreement as MemberList['agreement'], digest: membersDigest, retryReader }
+  return {
+    clientIds,
+    agreement: agreement as MemberList['agreement'],
+    digest: membersDigest,
+    retryReader,
+    mayLackMembers: mayLackMembers === 'true'
+  }
 }
 
 /** An id is listed once for each process that has it, so each of `left` removes only one entry. */

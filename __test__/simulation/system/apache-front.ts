@@ -16,7 +16,8 @@ const FEATURE_FIELDS = [
   'maxRetryDelayMs',
   'agreement',
   'membersDigest',
-  'retryReader'
+  'retryReader',
+  'mayLackMembers'
 ]
 /** Apache's broker ignores these. With them, ours would check the order of sends and recognize their retries. */
 const SEND_FIELDS = ['series', 'producerId', 'retryAge', 'timeout']

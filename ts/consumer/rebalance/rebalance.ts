@@ -160,7 +160,7 @@ export class Rebalance {
 
   /** The connection to a broker has closed. */
   disconnected(address: string): void {
-    this.#returning.disconnected(address)
+    this.#returning.distrustList(address)
     this.#assignment.membersChanged()
   }
 
@@ -255,6 +255,7 @@ export class Rebalance {
     const listed = list.clientIds.toSorted(compareText)
     if (!listed.includes(this.#instance.clientId)) this.#instance.registerAgain(address)
     this.#duplicateIds.check(consumerGroup, listed)
+    if (list.mayLackMembers === true) this.#returning.distrustList(address)
     const clientIds = this.#returning.complete(address, listed).toSorted(compareText)
     if (clientIds.join() !== this.#lastMembers) this.#assignment.membersChanged(clientIds)
     this.#lastMembers = clientIds.join()

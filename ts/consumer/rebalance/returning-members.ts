@@ -14,8 +14,11 @@ export class ReturningMembers {
   /** The end of the grace period of each broker that was disconnected. It starts with the broker's first list. */
   readonly #graceEndsMs = new Map<string, number | undefined>()
 
-  /** The connection to a broker has closed. A running grace period is not extended, so a dead member cannot stay forever. */
-  disconnected(address: string): void {
+  /**
+   * The connection to a broker has closed, or the broker is no longer the master. A running grace period is not
+   * extended, so a dead member cannot stay forever.
+   */
+  distrustList(address: string): void {
     if (!this.#graceEndsMs.has(address)) this.#graceEndsMs.set(address, undefined)
   }
 

@@ -24,6 +24,7 @@ class Member {
   /** What the broker has stored, by queue. */
   readonly stored = new Map<unknown, number>()
   maxOffset = 100
+  mayLackMembers = false
   /** The requests that have released queues. */
   unlocked = 0
   readonly #t: TestContext
@@ -39,6 +40,7 @@ class Member {
       registryOf(remoting)
     )
     remoting.answers.set(RequestCode.GET_CONSUMER_LIST_BY_GROUP, () => ({
+      extFields: { mayLackMembers: String(this.mayLackMembers) },
       body: Buffer.from(JSON.stringify({ consumerIdList: [this.consumer.clientId, ...this.others] }))
     }))
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, ({ extFields }) => {
@@ -350,6 +352,20 @@ describe('a member that a restarted broker does not list yet', () => {
       member.remoting.closeHandler('a:10911', 'the peer closed the connection')
     }
     assert.deepEqual(await queuesAfter(member, 100), [0, 1])
+    await member.consumer.shutdown()
+  })
+})
+
+describe('a member that a former master does not list any more', () => {
+  it('keeps its queues for four seconds', async t => {
+    const member = new Member(t)
+    member.others = ['z']
+    await member.start()
+    await member.pass(500)
+    member.mayLackMembers = true
+    await member.membersAre()
+    assert.deepEqual(await queuesAfter(member, 3_000), [0])
+    assert.deepEqual(await queuesAfter(member, 2_500), [0, 1])
     await member.consumer.shutdown()
   })
 })

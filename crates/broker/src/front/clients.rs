@@ -15,6 +15,7 @@ use rocketmq_remoting::reply::{Handled, Responder, header, json_body, succeed, s
 use super::channel::RemotingChannel;
 use super::context::Call;
 use super::deferred::acknowledge;
+use crate::cluster::master_location::Place;
 
 pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     let connection = call.channel();
@@ -57,7 +58,7 @@ pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Cal
     succeed_empty(request, out)
 }
 
-pub(super) fn get_consumer_list_by_group(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn get_consumer_list_by_group(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
     let fields: GetConsumerListByGroupRequestHeader<'_> = header(request)?;
     let asked = ListRequest {
         connection: connection.id(),
@@ -73,6 +74,10 @@ pub(super) fn get_consumer_list_by_group(Call { core, connection, request, out, 
         frame.ext_str("agreement", list.agreement.name());
         if let Some(reader) = &list.retry_reader {
             frame.ext_str("retryReader", reader);
+        }
+        // Members leave a former master one after the other, and the last one would take all queues at the next.
+        if core.is_stopping() || !matches!(front.master.place(), Place::Here) {
+            frame.ext_bool("mayLackMembers", true);
         }
         frame.ext_str("membersDigest", &list.digest.to_string());
         frame.begin_body().extend_from_slice(&body);

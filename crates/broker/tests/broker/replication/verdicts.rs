@@ -47,6 +47,19 @@ fn a_slave_serves_what_it_has_but_judges_no_probe_and_no_group_without_an_offset
 }
 
 #[test]
+fn a_slave_says_that_its_list_of_members_may_be_incomplete() {
+    let (_controller, a, b) = pair("");
+    assert_eq!(a.send("done"), SUCCESS);
+    let may_lack_members = |replica: &Replica| {
+        let mut member = replica.peer();
+        assert_eq!(member.heartbeat("one", "CG", "T").code, SUCCESS);
+        let list = member.call(GET_CONSUMER_LIST_BY_GROUP, &[("consumerGroup", "CG")], &[]);
+        list.optional("mayLackMembers").is_some()
+    };
+    assert_eq!([&a, &b].map(may_lack_members), [false, true]);
+}
+
+#[test]
 fn a_replaced_master_sends_no_reader_back_and_reports_no_empty_topic() {
     let (controller, a, b) = pair("slaveTimeout=300");
     until("a send works", || a.send("old") == SUCCESS);
