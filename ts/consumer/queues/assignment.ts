@@ -30,28 +30,57 @@ export interface PendingQueue {
   resetTo?: number
 }
 
+/** internals/client.md has the diagram of these states. */
+type State = Pending | Interrupted | Reading | Leaving | Released
+
 interface Pending extends PendingQueue {
-  /** Set if the queue has only lost its lock. The reader keeps its messages, and its running calls go on. */
-  readonly interrupted: Interrupted | undefined
+  readonly is: 'pending'
 }
 
-interface Interrupted {
+/** The queue has lost its lock or its generation, and is being taken again. Its running calls go on. */
+interface Interrupted extends PendingQueue {
+  readonly is: 'interrupted'
   readonly reader: QueueReader
   /** See `OffsetStore.expectedInStore`. */
   readonly expectedOffsets: readonly number[]
 }
 
-/** A queue whose last calls are awaited, or whose offset is being stored. */
-interface Leaving {
+interface Reading {
+  readonly is: 'reading'
   readonly reader: QueueReader
-  readonly left: Promise<void>
+}
+
+/** The queue's last calls are awaited, or its offset is being stored. */
+interface Leaving {
+  readonly is: 'leaving'
+  readonly reader: QueueReader
+  left?: Promise<void>
   /** Whether a reset has voided the reader's progress. */
   wasReset: boolean
+  /** Set if the queue is assigned to this member again. */
+  next?: Pending | undefined
+}
+
+interface Released {
+  readonly is: 'released'
+}
+
+const RELEASED: Released = { is: 'released' }
+
+/** A queue that this member has, or of which it remembers something. */
+interface OwnedQueue {
+  readonly mq: MessageQueue
+  state: State
+  /** How often it was taken from this member since the group's members last changed. */
+  timesSuperseded: number
+  /** A master that restarts takes its queues out of the route before their offsets can be stored. */
+  unstored?: Progress | undefined
+  /** What a broadcasting member had read when it gave the queue up. The topic may be recreated before that returns. */
+  lastRead?: Continuity | undefined
 }
 
 /** How far this member had come in a queue that it has given up, while no broker is known to have that. */
 interface Progress {
-  readonly mq: MessageQueue
   readonly offset: number
   /** See `ReaderStart.finished`. */
   readonly finished: readonly number[]
@@ -90,30 +119,22 @@ export class Assignment {
   /** False if the application assigns the queues, which several consumers may then read. */
   isExclusive = true
   readonly #context: AssignmentContext
-  readonly #readers = new Map<string, QueueReader>()
-  /** Queues waiting for their start offset. Removing an entry cancels its assignment. */
-  readonly #pending = new Map<string, Pending>()
-  readonly #leaving = new Map<string, Leaving>()
+  /** By queue key. */
+  readonly #queues = new Map<string, OwnedQueue>()
   /** Writes of offsets that a seek or a reset has moved. */
   readonly #moves = new Set<Promise<void>>()
   /** The keys of each topic's assigned queues. Every reader and pending queue is among them. */
   readonly #shares = new Map<string, ReadonlySet<string>>()
-  /** How often each queue was taken from this member since the group's members last changed. */
-  readonly #superseded = new Map<string, number>()
-  /** What a broadcasting member last read of the queues that it gave up. Their topic may be recreated before they return. */
-  readonly #formerQueues = new Map<string, Continuity>()
-  /** A master that restarts takes its queues out of the route before their offsets can be stored. */
-  readonly #unstored = new Map<string, Progress>()
   #closed = false
 
   constructor(context: AssignmentContext) {
     this.#context = context
-    context.offsets.continuityOf = ({ key }) => (this.#readers.get(key) ?? this.#leaving.get(key)?.reader)?.continuity
+    context.offsets.continuityOf = ({ key }) => this.#readerIn(key, 'reading', 'leaving')?.continuity
   }
 
   /** The readers. */
   get readers(): readonly QueueReader[] {
-    return [...this.#readers.values()]
+    return this.#allIn('reading').map(({ reader }) => reader)
   }
 
   /** The queues that are read, sorted. */
@@ -122,7 +143,7 @@ export class Assignment {
   }
 
   get pending(): readonly Readonly<PendingQueue>[] {
-    return [...this.#pending.values()]
+    return [...this.#queues.values()].flatMap(({ state }) => waitingIn(state) ?? [])
   }
 
   /** The assigned queues, including pending ones, sorted. */
@@ -132,12 +153,14 @@ export class Assignment {
 
   /** The number of assigned queues, including pending ones. */
   get size(): number {
-    return this.#readers.size + this.#pending.size
+    let count = 0
+    for (const { state } of this.#queues.values()) if (isAssigned(state)) count++
+    return count
   }
 
   /** The readers whose offsets this member may store, including those of revoked queues that are still draining. */
   get committable(): QueueReader[] {
-    const draining = [...this.#leaving.values()].map(({ reader }) => reader)
+    const draining = this.#allIn('leaving').map(({ reader }) => reader)
     return [...draining, ...this.readers].filter(mayCommit)
   }
 
@@ -148,7 +171,7 @@ export class Assignment {
 
   /** See `QueueReader.verify`. A revoked queue is not probed: that could take a reset away from its new owner. */
   verify(mq: MessageQueue, address: string): Promise<boolean> | undefined {
-    return this.#readers.get(mq.key)?.verify(address)
+    return this.#readerIn(mq.key, 'reading')?.verify(address)
   }
 
   /** Whether this member's share of a topic has been computed. */
@@ -166,7 +189,7 @@ export class Assignment {
     const wanted = new Set(queues.map(mq => mq.key))
     let changed = false
     for (const key of this.#shares.get(topic) ?? []) {
-      const reader = this.#readers.get(key)
+      const reader = this.#readerIn(key, 'reading')
       if (reader !== undefined && (!wanted.has(key) || reader.processQueue.pullExpired)) {
         this.#revoke(reader)
         changed = true
@@ -177,8 +200,8 @@ export class Assignment {
     // A member that shuts down only releases queues.
     if (this.#closed || !this.#context.isRunning()) return changed
     for (const mq of queues) {
-      if (this.#readers.has(mq.key) || this.#pending.has(mq.key)) continue
-      void this.#acquire(mq, others)
+      if (isAssigned(this.#stateOf(mq.key))) continue
+      void this.#acquire({ is: 'pending', mq }, others)
       changed = true
     }
     return changed
@@ -186,7 +209,8 @@ export class Assignment {
 
   /** Continues from another offset at the application's request; false if the queue is not assigned to this member. */
   seek(mq: MessageQueue, offset: number): boolean {
-    if (!this.#readers.has(mq.key) && !this.#cancel(mq.key)) return false
+    if (!isAssigned(this.#stateOf(mq.key))) return false
+    this.#cancel(mq.key)
     this.#restart(mq, offset, !this.#context.explicitCommit)
     return true
   }
@@ -198,12 +222,14 @@ export class Assignment {
    * @returns false if this member has nothing to do with the queue
    */
   reset(mq: MessageQueue, offset: number): boolean {
-    const pending = this.#pending.get(mq.key)
-    const leaving = this.#leaving.get(mq.key)
-    if (leaving !== undefined) leaving.wasReset = true
-    this.#unstored.delete(mq.key)
-    if (this.#readers.has(mq.key)) this.#restart(mq, offset, true)
-    else if (pending !== undefined) pending.resetTo = offset
+    const queue = this.#queues.get(mq.key)
+    if (queue === undefined) return false
+    const { state } = queue
+    const waiting = waitingIn(state)
+    if (state.is === 'leaving') state.wasReset = true
+    queue.unstored = undefined
+    if (state.is === 'reading') this.#restart(mq, offset, true)
+    else if (waiting !== undefined) waiting.resetTo = offset
     else if (this.offsetKeys.has(mq.key)) this.#context.offsets.updateAndFreeze(mq, offset)
     else return false
     return true
@@ -221,7 +247,7 @@ export class Assignment {
 
   /** The lock on a queue is lost: no call starts, and nothing is read or stored, until it is acquired again. */
   lost(mq: MessageQueue): void {
-    const reader = this.#readers.get(mq.key)
+    const reader = this.#readerIn(mq.key, 'reading')
     if (reader !== undefined) this.#takeAgain(reader)
   }
 
@@ -230,10 +256,9 @@ export class Assignment {
    * it, because taking turns would let neither commit.
    */
   superseded(mq: MessageQueue): void {
-    const reader = this.#readers.get(mq.key)
+    const reader = this.#readerIn(mq.key, 'reading')
     if (reader === undefined) return
-    const count = (this.#superseded.get(mq.key) ?? 0) + 1
-    this.#superseded.set(mq.key, count)
+    const count = ++this.#owned(mq).timesSuperseded
     abandon(reader)
     this.#takeAgain(reader)
     if (count === 1) return
@@ -245,15 +270,19 @@ export class Assignment {
   /** Called periodically. Progress is kept for as long as its queue has no master. */
   forgetOldProgress(): void {
     const nowMs = timers.now()
-    for (const [key, progress] of this.#unstored) {
-      progress.untilMs = this.#context.hasMaster(progress.mq) ? (progress.untilMs ?? nowMs + KEEP_MS) : undefined
-      if (nowMs >= (progress.untilMs ?? Infinity)) this.#unstored.delete(key)
+    for (const queue of this.#queues.values()) {
+      const { mq, unstored } = queue
+      if (unstored !== undefined) {
+        unstored.untilMs = this.#context.hasMaster(mq) ? (unstored.untilMs ?? nowMs + KEEP_MS) : undefined
+        if (nowMs >= (unstored.untilMs ?? Infinity)) queue.unstored = undefined
+      }
+      if (isBlank(queue)) this.#queues.delete(mq.key)
     }
   }
 
   /** Queues may change hands now. @param members the new list, if it is known */
   membersChanged(members?: readonly string[]): void {
-    this.#superseded.clear()
+    for (const queue of this.#queues.values()) queue.timesSuperseded = 0
     if (members !== undefined) this.#context.handOver.membersAre?.(members)
   }
 
@@ -271,7 +300,7 @@ export class Assignment {
   /** Gives up each queue as soon as its own calls have ended. Only {@link close} ends the wait for them. */
   releaseAll(): void {
     const { explicitCommit, handOver, offsets } = this.#context
-    for (const key of this.#pending.keys()) this.#cancel(key)
+    for (const { mq } of this.pending) this.#cancel(mq.key)
     for (const reader of this.readers) {
       const { messageQueue, processQueue, consumedOffset } = reader
       // An application may commit what it has acknowledged until its last loop has ended.
@@ -289,42 +318,65 @@ export class Assignment {
   /** Stores the offsets and stops all readers. */
   async close(): Promise<void> {
     this.#closed = true
-    for (const { interrupted } of this.#pending.values()) if (interrupted !== undefined) abandon(interrupted.reader)
-    this.#pending.clear()
-    const leaving = [...this.#leaving.values()].filter(({ reader }) => reader.processQueue.offsetReleased)
+    for (const { reader } of this.#allIn('interrupted')) abandon(reader)
+    for (const queue of this.#queues.values()) {
+      if (queue.state.is === 'leaving') queue.state.next = undefined
+      else if (queue.state.is !== 'reading') queue.state = RELEASED
+    }
+    const leaving = this.#allIn('leaving').filter(({ reader }) => reader.processQueue.offsetReleased)
     for (const reader of this.committable) this.#passOnFinished(reader)
     await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left)])
     // A reset may have crossed that write.
     await Promise.all(this.#moves)
     for (const reader of [...this.committable, ...this.readers]) abandon(reader)
-    this.#readers.clear()
+    this.#queues.clear()
+  }
+
+  #owned(mq: MessageQueue): OwnedQueue {
+    let queue = this.#queues.get(mq.key)
+    if (queue === undefined) this.#queues.set(mq.key, (queue = { mq, state: RELEASED, timesSuperseded: 0 }))
+    return queue
+  }
+
+  #stateOf(key: string): State {
+    return this.#queues.get(key)?.state ?? RELEASED
+  }
+
+  #allIn<Name extends State['is']>(name: Name): Extract<State, { is: Name }>[] {
+    const states = Array.from(this.#queues.values(), ({ state }) => state)
+    return states.filter((state): state is Extract<State, { is: Name }> => state.is === name)
+  }
+
+  /** The reader of a queue that is in one of these states. */
+  #readerIn(key: string, ...names: (Reading | Leaving)['is'][]): QueueReader | undefined {
+    const state = this.#stateOf(key)
+    return 'reader' in state && names.some(name => name === state.is) ? state.reader : undefined
   }
 
   #takeAgain(reader: QueueReader): void {
     const { messageQueue: mq } = reader
     const { offsets } = this.#context
     const expectedOffsets = offsets.expectedInStore(mq)
-    this.#readers.delete(mq.key)
     offsets.remove(mq)
-    void this.#acquire(mq, 'unknown', { reader, expectedOffsets })
+    void this.#acquire({ is: 'interrupted', mq, reader, expectedOffsets }, 'unknown')
   }
 
-  /** Stops taking a queue; false if it was not pending. */
+  /** Stops taking a queue; false if it was not being taken. */
   #cancel(key: string): boolean {
-    const pending = this.#pending.get(key)
-    if (pending === undefined) return false
-    this.#pending.delete(key)
-    const { interrupted, resetTo } = pending
-    if (interrupted === undefined) return true
-    const leaving = this.#startLeaving(interrupted.reader, this.#drainTimeoutMs, interrupted.expectedOffsets)
-    leaving.wasReset = resetTo !== undefined
+    const state = this.#stateOf(key)
+    if (waitingIn(state) === undefined) return false
+    if (state.is === 'pending') this.#owned(state.mq).state = RELEASED
+    if (state.is === 'leaving') state.next = undefined
+    if (state.is === 'interrupted') {
+      const leaving = this.#startLeaving(state.reader, this.#drainTimeoutMs, state.expectedOffsets)
+      leaving.wasReset = state.resetTo !== undefined
+    }
     return true
   }
 
   /** Releases a queue: listener calls may finish, then its offset is stored. */
   #revoke(reader: QueueReader, drainTimeoutMs = this.#drainTimeoutMs): void {
-    this.#readers.delete(reader.messageQueue.key)
-    if (this.#context.isBroadcasting) this.#formerQueues.set(reader.messageQueue.key, reader.continuity)
+    if (this.#context.isBroadcasting) this.#owned(reader.messageQueue).lastRead = reader.continuity
     this.#startLeaving(reader, drainTimeoutMs)
   }
 
@@ -335,21 +387,22 @@ export class Assignment {
 
   /** False for a queue that another member reads too. */
   #isOnlyReaderOf(mq: MessageQueue): boolean {
-    return this.isExclusive && (this.#superseded.get(mq.key) ?? 0) < 2
+    return this.isExclusive && this.#owned(mq).timesSuperseded < 2
   }
 
   /** @param expectedOffsets those of an interrupted reader */
   #startLeaving(reader: QueueReader, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Leaving {
-    const { key } = reader.messageQueue
-    const left = this.#leave(reader, drainTimeoutMs, expectedOffsets).finally(() => {
-      if (this.#leaving.get(key)?.reader === reader) this.#leaving.delete(key)
+    const queue = this.#owned(reader.messageQueue)
+    const leaving: Leaving = { is: 'leaving', reader, wasReset: false }
+    queue.state = leaving
+    leaving.left = this.#leave(leaving, drainTimeoutMs, expectedOffsets).finally(() => {
+      if (queue.state === leaving) queue.state = leaving.next ?? RELEASED
     })
-    const leaving = { reader, left, wasReset: false }
-    this.#leaving.set(key, leaving)
     return leaving
   }
 
-  async #leave(reader: QueueReader, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Promise<void> {
+  async #leave(leaving: Leaving, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Promise<void> {
+    const { reader } = leaving
     const { messageQueue, processQueue } = reader
     const { offsets, handOver } = this.#context
     // A master that stops may still acknowledge a commit, but forgets what is finished beyond the offset.
@@ -372,8 +425,9 @@ export class Assignment {
       offsets.release?.([messageQueue.key])
       await offsets.persist(messageQueue)
     }
-    if (this.#readers.has(messageQueue.key)) return
-    const isVoid = wasAbandoned || this.#leaving.get(messageQueue.key)?.wasReset !== false
+    // A seek has started a new reader meanwhile, which needs the claim or lock.
+    if (this.#stateOf(messageQueue.key) !== leaving) return
+    const isVoid = wasAbandoned || leaving.wasReset
     if (!isVoid && !(hadMaster && offsets.isStored(messageQueue))) this.#keepProgress(reader, expectedOffsets)
     await this.#release(messageQueue)
   }
@@ -407,7 +461,7 @@ export class Assignment {
     const lastRead = continuity.last?.offset ?? -1
     const finished = explicitCommit ? [] : processQueue.finishedAhead.filter(each => each <= lastRead)
     const expectedOffsets = expected ?? offsets.expectedInStore(mq)
-    this.#unstored.set(mq.key, { mq, offset, finished, expectedOffsets, continuity })
+    this.#owned(mq).unstored = { offset, finished, expectedOffsets, continuity }
   }
 
   /**
@@ -423,17 +477,19 @@ export class Assignment {
     await this.#context.handOver.release?.(mq)
   }
 
-  async #acquire(mq: MessageQueue, others: Others, interrupted?: Interrupted): Promise<void> {
+  async #acquire(pending: Pending | Interrupted, others: Others): Promise<void> {
     const { handOver, offsets, report } = this.#context
-    const pending: Pending = { mq, interrupted }
+    const { mq } = pending
+    const queue = this.#owned(mq)
     const taking: Taking = {
       others,
       isExclusive: this.#isOnlyReaderOf(mq),
       onStalled: error => report((pending.error = error), `locking ${mq.toString()}`)
     }
-    this.#pending.set(mq.key, pending)
-    const isWanted = (): boolean => this.#pending.get(mq.key) === pending && !this.#closed
-    await this.#leaving.get(mq.key)?.left
+    if (queue.state.is === 'leaving' && pending.is === 'pending') queue.state.next = pending
+    else queue.state = pending
+    const isWanted = (): boolean => waitingIn(queue.state) === pending && !this.#closed
+    await this.#untilLeft(mq)
     if (isWanted()) offsets.generations.delete(mq.key)
     while (isWanted()) {
       try {
@@ -450,29 +506,33 @@ export class Assignment {
       }
     }
     // A lock that was granted after the release of an interrupted reader needs a release too.
-    await this.#leaving.get(mq.key)?.left
-    if (this.#closed || this.#pending.has(mq.key) || this.#readers.has(mq.key) || this.#leaving.has(mq.key)) return
-    await this.#release(mq)
+    await this.#untilLeft(mq)
+    if (!this.#closed && this.#stateOf(mq.key) === RELEASED) await this.#release(mq)
   }
 
-  #acquired({ mq, resetTo, interrupted }: Pending, stored: number): void {
+  #untilLeft({ key }: MessageQueue): Promise<void> | undefined {
+    const state = this.#stateOf(key)
+    return state.is === 'leaving' ? state.left : undefined
+  }
+
+  #acquired(pending: Pending | Interrupted, stored: number): void {
     const { offsets, handOver, explicitCommit, skipsFinished } = this.#context
-    const previous = interrupted?.reader
-    this.#pending.delete(mq.key)
+    const { mq, resetTo } = pending
+    const { unstored, lastRead } = this.#owned(mq)
+    const previous = pending.is === 'interrupted' ? pending.reader : undefined
     const passedOn = offsets.takePassedOn?.(mq) ?? []
     if (resetTo !== undefined) return this.#restart(mq, resetTo, true, previous)
-    if (interrupted?.reader.processQueue.dropped === false) {
-      const isUntouched = this.#isUntouched(mq, stored, interrupted.expectedOffsets)
-      if (isUntouched) return this.#resume(interrupted.reader, handOver.lockOf!(mq)!, stored)
+    if (pending.is === 'interrupted' && !pending.reader.processQueue.dropped) {
+      const isUntouched = this.#isUntouched(mq, stored, pending.expectedOffsets)
+      if (isUntouched) return this.#resume(pending.reader, handOver.lockOf!(mq)!, stored)
     }
-    const unstored = this.#unstored.get(mq.key)
     const own = unstored && this.#isUntouched(mq, stored, unstored.expectedOffsets) ? unstored : undefined
     const offset = own?.offset ?? stored
     const isNewGroup = offsets.readFromMemory(mq) < 0
     // Recorded now, so that the next owner continues here if nothing is consumed until then.
     if (!explicitCommit || own !== undefined) offsets.update(mq, offset, false)
     offsets.noteStart(mq, stored)
-    const continuity = (previous ?? own)?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
+    const continuity = (previous ?? own)?.continuity ?? lastRead ?? this.#storedContinuity(mq)
     const finished = [...(own?.finished ?? []), ...(skipsFinished ? passedOn : [])]
     this.#startReader(mq, { offset, isNewGroup, continuity, finished }, previous)
   }
@@ -481,7 +541,7 @@ export class Assignment {
     const { messageQueue: mq } = reader
     this.#context.offsets.update(mq, reader.consumedOffset, false)
     this.#context.offsets.noteStart(mq, stored)
-    this.#readers.set(mq.key, reader)
+    this.#owned(mq).state = { is: 'reading', reader }
     reader.resume(lock)
   }
 
@@ -497,7 +557,7 @@ export class Assignment {
     mq: MessageQueue,
     offset: number,
     store: boolean,
-    previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader
+    previous = this.#readerIn(mq.key, 'reading', 'leaving')
   ): void {
     const { offsets } = this.#context
     offsets.forgetCrashes?.(mq)
@@ -521,12 +581,28 @@ export class Assignment {
       processQueue.began()
       void previous.processQueue.drain(this.#drainTimeoutMs).then(() => processQueue.ended())
     }
-    this.#formerQueues.delete(mq.key)
-    this.#unstored.delete(mq.key)
-    this.#readers.set(mq.key, reader)
+    const queue = this.#owned(mq)
+    queue.state = { is: 'reading', reader }
+    queue.unstored = undefined
+    queue.lastRead = undefined
     if (this.#isOnlyReaderOf(mq)) handOver.reading?.(mq)
     reader.read()
   }
+}
+
+/** Set while the queue is assigned to this member and is not read. */
+function waitingIn(state: State): Pending | Interrupted | undefined {
+  if (state.is === 'leaving') return state.next
+  return state.is === 'pending' || state.is === 'interrupted' ? state : undefined
+}
+
+function isAssigned(state: State): boolean {
+  return state.is === 'reading' || waitingIn(state) !== undefined
+}
+
+/** Whether the entry says no more than a missing one. */
+function isBlank({ state, timesSuperseded, unstored, lastRead }: OwnedQueue): boolean {
+  return state === RELEASED && timesSuperseded === 0 && unstored === undefined && lastRead === undefined
 }
 
 /** The offset of a deleted topic would skip the first messages of a recreated one. */
