@@ -41,8 +41,8 @@ export interface ProducerInner {
   publishTopics(): Iterable<string>
   /** Whether it waits for the route of this topic. */
   isPublishTopicNeedUpdate(topic: string): boolean
-  /** A topic's route was discovered or changed. @param removedFrom brokers that are there, but have lost the topic */
-  updateTopicRoute(topic: string, route: TopicRouteData, removedFrom?: readonly string[]): void
+  /** A topic's route was discovered or changed. */
+  updateTopicRoute(topic: string, route: TopicRouteData): void
   /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }
@@ -133,8 +133,11 @@ export class ClientInstance {
   readonly windows = new Windows()
   /** Which servers do not respond. */
   readonly health: ServerHealth
-  /** Looks for masters that have left the routes. */
-  readonly absentMasters = new AbsentMasters(topic => this.#topicRoutes.refreshIfUsed(topic))
+  /** Remembers the masters that have left the routes, and looks for them. */
+  readonly absentMasters = new AbsentMasters({
+    refresh: topic => this.#topicRoutes.refreshIfUsed(topic),
+    publishAgain: topic => this.#topicRoutes.publishAgain(topic)
+  })
   /** Follows failovers. */
   readonly masters: MasterWatch
   /** Sends the retry copies of consumers when a broker refuses a send-back. */
@@ -538,13 +541,13 @@ export class ClientInstance {
       nameServerApi: this.nameServerApi,
       routes: this.routes,
       masters: this.masters,
+      absentMasters: this.absentMasters,
       waitOptions: () => this.waitOptions(),
       isAlive: name =>
         this.features.of(this.routes.masterAddress(name) ?? '') !== undefined && !this.isMasterSick(name),
       producers: () => this.#producers.values(),
       consumers: () => (this.followers === undefined ? this.#consumers.values() : [this.followers]),
-      changed: (topic, route, before) => {
-        this.absentMasters.routeChanged(topic, before, route)
+      changed: (topic, route) => {
         const brokers = route.brokerDatas.map(data => [data.brokerName, data.brokerAddrs.get(MASTER_ID) ?? ''])
         this.emit({ type: 'routeChange', topic, brokers: Object.fromEntries(brokers) as Record<string, string> })
         this.#heartbeats.toNew()

@@ -1,6 +1,7 @@
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { parseFastJson } from '../route/fast-json.js'
+import { MASTER_ID } from '../route/topic-route-data.js'
 import type { Remoting } from './remoting.js'
 
 /** How long a server that was not empty is believed, so that lookups of many unknown topics cost one more request. */
@@ -35,7 +36,7 @@ export class EmptyNameServers {
     if (recent !== undefined) return recent.count
     const count = this.#remoting
       .invoke(address, { code: RequestCode.GET_BROKER_CLUSTER_INFO, extFields: {} }, { timeoutMs })
-      .then(response => brokersIn(response)?.length)
+      .then(response => brokersIn(response)?.size)
       .catch(() => undefined)
     this.#probes.set(address, { atMs: nowMs, count })
     // A broker may register at any moment.
@@ -44,9 +45,21 @@ export class EmptyNameServers {
   }
 }
 
-/** The names of the brokers in a response to GET_BROKER_CLUSTER_INFO; undefined if it has no table of them. */
-export function brokersIn({ code, body }: RemotingCommand): string[] | undefined {
+/** The brokers that a name server knows, by name. */
+export type RegisteredBrokers = ReadonlyMap<string, 'master' | 'only slaves'>
+
+interface ClusterInfo {
+  readonly brokerAddrTable?: Record<string, { readonly brokerAddrs?: object } | null>
+}
+
+/** The brokers in a response to GET_BROKER_CLUSTER_INFO; undefined if it has no table of them. */
+export function brokersIn({ code, body }: RemotingCommand): RegisteredBrokers | undefined {
   if (code !== ResponseCode.SUCCESS) return undefined
-  const info = parseFastJson(body, 'the cluster info') as { brokerAddrTable?: object } | null
-  return info?.brokerAddrTable ? Object.keys(info.brokerAddrTable) : undefined
+  const info = parseFastJson(body, 'the cluster info') as ClusterInfo | null
+  if (!info?.brokerAddrTable) return undefined
+  const brokers = Object.entries(info.brokerAddrTable).map(([name, broker]) => {
+    const hasOnlySlaves = broker?.brokerAddrs !== undefined && !(MASTER_ID in broker.brokerAddrs)
+    return [name, hasOnlySlaves ? 'only slaves' : 'master'] as const
+  })
+  return new Map(brokers)
 }

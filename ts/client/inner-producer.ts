@@ -90,8 +90,8 @@ export class InnerProducer implements ProducerInner {
     return this.#table?.isPublishTopicNeedUpdate(topic) ?? false
   }
 
-  updateTopicRoute(topic: string, route: TopicRouteData, removedFrom?: readonly string[]): void {
-    this.#table?.updateTopicRoute(topic, route, removedFrom)
+  updateTopicRoute(topic: string, route: TopicRouteData): void {
+    this.#table?.updateTopicRoute(topic, route)
   }
 
   /** Fails the sends that wait for an unavailable broker. */

@@ -14,9 +14,9 @@ import { DEFAULT_TOPIC } from '../message/topics.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
-import { hasBroker, parseTopicRouteData } from '../route/topic-route-data.js'
+import { hasMaster, parseTopicRouteData } from '../route/topic-route-data.js'
 import { abortable } from '../abort-listeners.js'
-import { EmptyNameServers, brokersIn } from './empty-name-servers.js'
+import { EmptyNameServers, type RegisteredBrokers, brokersIn } from './empty-name-servers.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
 
@@ -87,7 +87,7 @@ export class NameServerApi {
   }
 
   /**
-   * The route of another name server that has all these brokers, if there is one. That server is used from then on.
+   * The route of another name server that has the masters of all these brokers, if there is one. That server is used from then on.
    * Never rejects.
    */
   async findRouteWith(topic: string, brokerNames: readonly string[]): Promise<TopicRouteData | undefined> {
@@ -96,7 +96,7 @@ export class NameServerApi {
     const ask = async (address: string): Promise<{ address: string; route: TopicRouteData }> => {
       const { code, body } = await this.#remoting.invoke(address, request, { timeoutMs: SECOND_OPINION_MS })
       const route = code === ResponseCode.SUCCESS ? parseTopicRouteData(body) : undefined
-      if (route !== undefined && brokerNames.every(name => hasBroker(route, name))) return { address, route }
+      if (route !== undefined && brokerNames.every(name => hasMaster(route, name))) return { address, route }
       throw new RouteError(`${address} lacks them too`)
     }
     const found = await Promise.any(addresses.filter(address => address !== chosen).map(ask)).catch(() => undefined)
@@ -109,11 +109,11 @@ export class NameServerApi {
 
   /** Whether no broker is registered; false when the name server gives no result. Never rejects. */
   async knowsNoBroker(options: WaitOptions): Promise<boolean> {
-    return (await this.registeredBrokers(options))?.length === 0
+    return (await this.registeredBrokers(options))?.size === 0
   }
 
-  /** Their names; undefined when the name server gives no result, as a proxy does. Never rejects. */
-  async registeredBrokers(options: WaitOptions): Promise<string[] | undefined> {
+  /** Undefined when the name server gives no result, as a proxy does. Never rejects. */
+  async registeredBrokers(options: WaitOptions): Promise<RegisteredBrokers | undefined> {
     try {
       const { response } = await this.#invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)
       return brokersIn(response)

@@ -1,5 +1,6 @@
 import type { TopicRouteData } from '../route/topic-route-data.js'
-import { clipQueueNums, hasBroker } from '../route/topic-route-data.js'
+import { clipQueueNums, hasMaster } from '../route/topic-route-data.js'
+import type { AbsentMasters, Finding } from './absent-masters.js'
 import type { ConsumerInner, ProducerInner, TopicTemplate } from './client-instance.js'
 import type { MasterWatch } from './master-watch.js'
 import type { NameServerApi, WaitOptions } from './name-server-api.js'
@@ -11,13 +12,14 @@ export interface TopicRouteContext {
   readonly nameServerApi: NameServerApi
   readonly routes: RouteTable
   readonly masters: MasterWatch
+  readonly absentMasters: AbsentMasters
   waitOptions(): WaitOptions
   /** Whether the master of this broker is connected and responds. */
   isAlive(brokerName: string): boolean
   producers(): Iterable<ProducerInner>
   consumers(): Iterable<Pick<ConsumerInner, 'subscribedTopics' | 'updateTopicRoute'>>
   /** A route was discovered or changed. */
-  changed(topic: string, route: TopicRouteData, before: TopicRouteData | undefined): void
+  changed(topic: string, route: TopicRouteData): void
   /** A regular refresh failed. */
   failed(error: unknown, doing: string): void
 }
@@ -77,6 +79,12 @@ export class TopicRouteService {
     for (const [topic, route] of this.#context.routes.entries()) this.#publish(topic, route)
   }
 
+  /** Brings the route of a topic up to the present time, without a lookup. */
+  publishAgain(topic: string): void {
+    const route = this.#context.routes.get(topic)
+    if (route !== undefined) this.#publish(topic, route)
+  }
+
   /** The table has only routes in use, and asking it spares a pass over all topics. */
   #isUsed(topic: string): boolean {
     return this.#context.routes.get(topic) !== undefined || this.#wanted().has(topic)
@@ -99,40 +107,56 @@ export class TopicRouteService {
     const { nameServerApi, waitOptions } = this.#context
     const found = await nameServerApi.getTopicRoute(template?.createTopicKey ?? topic, waitOptions())
     if (found === undefined) return undefined
-    if (template !== undefined) return this.#publish(topic, clipQueueNums(found, template.defaultTopicQueueNums))
-    const overlooked = this.#overlookedBy(found, topic)
-    if (overlooked.length === 0) return this.#publish(topic, found)
-    const fuller = await nameServerApi.findRouteWith(topic, overlooked)
-    if (fuller !== undefined) return this.#publish(topic, fuller)
-    // A broker that stops leaves the name server before it closes its connections. One that has lost the topic stays.
-    const registered = await nameServerApi.registeredBrokers(waitOptions())
-    const removedFrom = overlooked.filter(name => registered?.includes(name))
-    if (removedFrom.length === 0) return this.#publish(topic, found)
-    // They may have registered only after the first lookup.
-    const latest = await nameServerApi.getTopicRoute(topic, waitOptions())
-    return latest && this.#publish(topic, latest, removedFrom)
+    if (template !== undefined) return this.#accept(topic, clipQueueNums(found, template.defaultTopicQueueNums))
+    const missing = this.#context.absentMasters.missingFrom(topic, found, this.#context.routes.get(topic))
+    return missing.length === 0 ? this.#accept(topic, found) : this.#examine(topic, found, missing)
   }
 
   /**
-   * The plain masters that a route has lost although they respond. After a restart, a name server knows only the
-   * brokers that have registered since, which takes Apache's up to 30 seconds.
+   * Finds out why a route lacks these masters. After a restart, a name server knows only the brokers that have registered
+   * since, which takes Apache's up to 30 seconds.
    */
-  #overlookedBy(found: TopicRouteData, topic: string): string[] {
-    const { routes, masters, isAlive } = this.#context
-    const known = routes.get(topic)?.brokerDatas.map(({ brokerName }) => brokerName) ?? []
-    return known.filter(name => !hasBroker(found, name) && !masters.failsOver(name) && isAlive(name))
+  async #examine(
+    topic: string,
+    found: TopicRouteData,
+    missing: readonly string[]
+  ): Promise<TopicRouteData | undefined> {
+    const { nameServerApi, absentMasters, masters, isAlive, waitOptions } = this.#context
+    const overlooked = missing.filter(name => !masters.failsOver(name) && isAlive(name))
+    const fuller = overlooked.length === 0 ? undefined : await nameServerApi.findRouteWith(topic, overlooked)
+    if (fuller !== undefined) return this.#accept(topic, fuller)
+    // Sends wait for the first route without a master that is down, so only a later lookup asks whether it has returned.
+    const isTold = (name: string): boolean => found.absent?.some(({ queues }) => queues.brokerName === name) === true
+    const isInDoubt = overlooked.length > 0 || missing.some(name => !isTold(name) && absentMasters.has(topic, name))
+    // A proxy gives no result. It responds in the name of every master, also of one that is down.
+    const registered = isInDoubt ? await nameServerApi.registeredBrokers(waitOptions()) : undefined
+    if (registered === undefined) return this.#accept(topic, found)
+    const findings = new Map<string, Finding>(overlooked.map(name => [name, 'responds']))
+    const withoutTopic = missing.filter(name => registered.get(name) === 'master')
+    if (withoutTopic.length === 0) return this.#accept(topic, found, findings)
+    // They may have registered only after the first lookup.
+    const latest = await nameServerApi.getTopicRoute(topic, waitOptions())
+    if (latest === undefined) return undefined
+    for (const name of withoutTopic) if (!hasMaster(latest, name)) findings.set(name, 'lost the topic')
+    return this.#accept(topic, latest, findings)
   }
 
-  #publish(topic: string, found: TopicRouteData, removedFrom?: readonly string[]): TopicRouteData {
-    const { masters, routes, producers, consumers } = this.#context
-    const route = masters.correct(found)
-    const before = routes.get(topic)
+  /** Takes the result of a lookup. */
+  #accept(topic: string, found: TopicRouteData, findings?: ReadonlyMap<string, Finding>): TopicRouteData {
+    const { absentMasters, masters, routes } = this.#context
+    absentMasters.note(topic, masters.correct(found), routes.get(topic), findings)
+    return this.#publish(topic, found)
+  }
+
+  #publish(topic: string, found: TopicRouteData): TopicRouteData {
+    const { absentMasters, masters, routes, producers, consumers } = this.#context
+    const route = absentMasters.complete(topic, masters.correct(found))
     const changed = routes.put(topic, route)
     for (const producer of producers()) {
-      if (changed || producer.isPublishTopicNeedUpdate(topic)) producer.updateTopicRoute(topic, route, removedFrom)
+      if (changed || producer.isPublishTopicNeedUpdate(topic)) producer.updateTopicRoute(topic, route)
     }
     for (const consumer of consumers()) consumer.updateTopicRoute(topic, route)
-    if (changed) this.#context.changed(topic, route, before)
+    if (changed) this.#context.changed(topic, route)
     return route
   }
 }

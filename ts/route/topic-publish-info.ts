@@ -1,14 +1,23 @@
-import { MessageQueue, compareMessageQueues } from '../message/message-queue.js'
-import { timers } from '../timers.js'
+import { MessageQueue } from '../message/message-queue.js'
 import { brokerOfId } from './deduplication-id.js'
-import { KeyQueues, MAX_ABSENCE_MS } from './key-queues.js'
 import { queueOfLiteTopic } from './lite-topic.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
+import { queueOfOrderingKey } from './ordering-key.js'
 import { queueOfPriority } from './priority.js'
-import { wholeRoute } from './replica-groups.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { liteQueues, publishQueues, writableBrokers } from './topic-route-data.js'
+import { wholeRoute } from './whole-route.js'
+
+/** The queues that names are spread over, sorted. */
+interface Places {
+  /** With those of all absent masters, so that the names of the others stay where they are. */
+  readonly all: readonly MessageQueue[]
+  /** The brokers that have been away for so long that their names move. */
+  readonly overdue: ReadonlySet<string>
+  /** The queues to which those names move. */
+  readonly remaining: readonly MessageQueue[]
+}
 
 /** A producer's view of a topic: its writable queues and the round-robin position. */
 export class TopicPublishInfo {
@@ -35,46 +44,38 @@ export class TopicPublishInfo {
   /** The same for the queues of each broker. */
   readonly #turns = new Map<string, number>()
 
-  /** The replica groups that keep their keys, ids and lite topics however long they are away. */
-  readonly homes: ReadonlySet<string>
-  readonly #keyQueues: KeyQueues
-  /** Sorted, and with those of absent brokers. */
-  #liteQueues: readonly MessageQueue[]
-  /** Other brokers that have left the route keep their ids and lite topics until these times. */
-  readonly #absent = new Map<string, number>()
+  readonly #keyPlaces: Places
+  readonly #litePlaces: Places
+  /** An id belongs to the broker with the highest affinity, so one that is left out moves no id of another. */
+  readonly #idBrokers: readonly string[]
 
   /** By broker, the queue of the lowest priority; empty for other topics. */
   readonly #lowest = new Map<string, MessageQueue>()
 
-  /**
-   * @param before the topic's previous state
-   * @param removedFrom the brokers that have left the route because the topic was deleted there
-   */
-  constructor(topic: string, found: TopicRouteData, before?: TopicPublishInfo, removedFrom: readonly string[] = []) {
-    const { route, homes } = wholeRoute(topic, found)
+  /** @param before the topic's previous state */
+  constructor(topic: string, found: TopicRouteData, before?: TopicPublishInfo) {
+    const { route, awaited } = wholeRoute(topic, found)
     this.topic = topic
     this.messageQueues = publishQueues(topic, found)
-    this.homes = homes
-    const keyQueues = homes.size === 0 ? this.messageQueues : publishQueues(topic, route, homes)
-    const current = keyQueues.length === this.messageQueues.length ? this.messageQueues : keyQueues
-    this.#keyQueues = new KeyQueues(current, found, before && before.#keyQueues, removedFrom)
     this.#logical = route.logicalQueues
-    this.#brokerNames = writableBrokers(topic, route)
-    this.#liteQueues = liteQueues(topic, route)
+    const keyQueues = publishQueues(topic, route, brokersOf(route.queueDatas))
+    const isWhole = keyQueues.length === this.messageQueues.length
+    const withMaster = brokersOf(this.messageQueues)
+    this.#keyPlaces = placesAmong(
+      isWhole ? this.messageQueues : keyQueues,
+      name => withMaster.has(name) || awaited.has(name)
+    )
+    // A broker of which a slave is left keeps its ids and lite topics, because no other broker knows them.
+    const listed = new Set([...withMaster, ...brokersOf(found.queueDatas), ...awaited])
+    this.#litePlaces = placesAmong(liteQueues(topic, route), name => listed.has(name))
+    this.#idBrokers = writableBrokers(topic, route).filter(name => listed.has(name))
+    this.#brokerNames = writableBrokers(topic, found)
     for (const { brokerName, lowestQueueId } of route.queueDatas) {
       if (lowestQueueId !== undefined) this.#lowest.set(brokerName, new MessageQueue(topic, brokerName, lowestQueueId))
     }
     this.hasPriorities = this.#lowest.size > 0
-    if (before === undefined) return
     // Otherwise two sends around a change of the route could go to one queue.
-    this.#index = before.#index
-    for (const name of before.#idBrokers()) {
-      if (route.queueDatas.some(({ brokerName }) => brokerName === name)) continue
-      this.#absent.set(name, before.#absent.get(name) ?? timers.now() + MAX_ABSENCE_MS)
-    }
-    const present = new Set(this.#liteQueues.map(({ brokerName }) => brokerName))
-    const kept = before.#liteQueues.filter(({ brokerName }) => this.#absent.has(brokerName) && !present.has(brokerName))
-    if (kept.length > 0) this.#liteQueues = [...this.#liteQueues, ...kept].sort(compareMessageQueues)
+    if (before !== undefined) this.#index = before.#index
   }
 
   /** Whether there is a queue to write to. */
@@ -117,33 +118,17 @@ export class TopicPublishInfo {
 
   /** The broker that a deduplication id belongs to; undefined if there is no choice. */
   brokerOfId(id: string): string | undefined {
-    const names = this.#idBrokers()
-    return names.length > 1 ? brokerOfId(names, id) : undefined
+    return this.#idBrokers.length > 1 ? brokerOfId(this.#idBrokers, id) : undefined
   }
 
   /** The queue of an ordering key. Its broker may be away at the moment. */
   queueOfKey(key: string): MessageQueue {
-    return this.#keyQueues.of(key)
+    return placeOf(key, this.#keyPlaces, queueOfOrderingKey)
   }
 
   /** The queue of a lite topic. Its broker may be away at the moment. */
   queueOfLiteTopic(name: string): MessageQueue {
-    if (this.#absent.size > 0) this.#forgetAbsent()
-    return queueOfLiteTopic(this.#liteQueues, name)
-  }
-
-  #idBrokers(): readonly string[] {
-    if (this.#absent.size === 0) return this.#brokerNames
-    this.#forgetAbsent()
-    return [...this.#brokerNames, ...this.#absent.keys()]
-  }
-
-  #forgetAbsent(): void {
-    for (const [name, untilMs] of this.#absent) {
-      if (timers.now() < untilMs) continue
-      this.#absent.delete(name)
-      if (!this.#brokerNames.includes(name)) this.#liteQueues = this.#liteQueues.filter(mq => mq.brokerName !== name)
-    }
+    return placeOf(name, this.#litePlaces, queueOfLiteTopic)
   }
 
   /** The next queue of one broker in turn. If that has no master now, its first. */
@@ -158,7 +143,7 @@ export class TopicPublishInfo {
   queueOfPriority(queue: MessageQueue, priority: number): MessageQueue {
     const brokerName = this.#brokerOf(queue)
     const own = this.#queuesOn(brokerName)
-    const known = own.length > 0 ? own : this.#liteQueues.filter(each => each.brokerName === brokerName)
+    const known = own.length > 0 ? own : this.#litePlaces.all.filter(each => each.brokerName === brokerName)
     return queueOfPriority(known, priority) ?? queue
   }
 
@@ -169,7 +154,7 @@ export class TopicPublishInfo {
 
   /** Apache's routes do not say that a topic has priorities. Its brokers have the lowest in queue 0 by default. */
   notePriorities(): void {
-    for (const name of this.#brokerNames) {
+    for (const name of this.#idBrokers) {
       if (!this.#lowest.has(name)) this.#lowest.set(name, new MessageQueue(this.topic, name, 0))
     }
   }
@@ -195,4 +180,24 @@ export class TopicPublishInfo {
     this.#index = (this.#index + 1) | 0
     return queues[(this.#index & 0x7fffffff) % queues.length]!
   }
+}
+
+function brokersOf(queues: readonly { readonly brokerName: string }[]): Set<string> {
+  return new Set(queues.map(({ brokerName }) => brokerName))
+}
+
+function placesAmong(all: readonly MessageQueue[], keepsNames: (brokerName: string) => boolean): Places {
+  const remaining = all.filter(({ brokerName }) => keepsNames(brokerName))
+  const overdue = remaining.length === 0 ? [] : all.filter(({ brokerName }) => !keepsNames(brokerName))
+  return { all, overdue: brokersOf(overdue), remaining }
+}
+
+/** A name that moves goes where a client that knows nothing of the absent master sends it. */
+function placeOf(
+  name: string,
+  { all, overdue, remaining }: Places,
+  select: (queues: readonly MessageQueue[], name: string) => MessageQueue
+): MessageQueue {
+  const home = select(all, name)
+  return overdue.size > 0 && overdue.has(home.brokerName) ? select(remaining, name) : home
 }

@@ -31,6 +31,24 @@ export interface BrokerData {
   readonly brokerAddrs: ReadonlyMap<number, string>
 }
 
+/**
+ * How long the sends for a master that is away wait for it. That outlasts a restart, and the 30 seconds after which a
+ * broker registers at a name server that has restarted. The gRPC port waits as long.
+ */
+export const MAX_ABSENCE_MS = 35_000
+
+/** A master that had a topic a short time ago, and is now in no route. */
+export interface AbsentMaster {
+  /** Its queues when it left. */
+  readonly queues: QueueData
+  /** For how many milliseconds it had been away when the route was made. */
+  readonly absentMs: number
+  /** Whether that is 35 seconds or more, after which its ordering keys move to the other masters. */
+  readonly isOverdue: boolean
+  /** Whether the name server tells of it, as this package's does. Otherwise only clients that saw it leave know. */
+  readonly isKnownToAll: boolean
+}
+
 /** The brokers and queues of a topic (`remoting/protocol/route/TopicRouteData.java`). */
 export interface TopicRouteData {
   /** The fixed queue counts of an ordered topic, as `broker:n;broker:n`. */
@@ -41,6 +59,8 @@ export interface TopicRouteData {
   readonly logicalQueues?: readonly LogicalQueues[] | undefined
   /** For each broker whose nodes run several replica groups, the names of all those groups. */
   readonly replicaGroups?: ReadonlyMap<string, readonly string[]> | undefined
+  /** The masters that have left in the last ten minutes, sorted by name; undefined if there are none. */
+  readonly absent?: readonly AbsentMaster[] | undefined
 }
 
 /**
@@ -58,10 +78,12 @@ export function parseTopicRouteData(body: Buffer): TopicRouteData {
   const groups = brokerDatas
     .map(broker => [broker.brokerName, groupsBeside(broker, filterServers)] as const)
     .filter(([, names]) => names.length > 0)
+  const absent = list(route['absentMasters'], 'absentMasters').map(parseAbsentMaster)
   return {
     orderTopicConf: typeof orderTopicConf === 'string' && orderTopicConf !== '' ? orderTopicConf : undefined,
     queueDatas: list(route['queueDatas'], 'queueDatas').map(parseQueueData).sort(byBrokerName),
     brokerDatas,
+    ...(absent.length === 0 ? {} : { absent }),
     ...(groups.length === 0 ? {} : { replicaGroups: new Map(groups) }),
     ...(mappings.length === 0 ? {} : { logicalQueues: joinMappings(mappings.map(parseMapping)) })
   }
@@ -113,6 +135,17 @@ function parseQueueData(value: unknown): QueueData {
     perm: whole(data['perm'], 'perm'),
     ...((flags & SYS_FLAG.priorities) !== 0 && { lowestQueueId }),
     ...(liteShare > 0 && liteShare !== writeQueueNums && { liteShare })
+  }
+}
+
+function parseAbsentMaster(value: unknown): AbsentMaster {
+  const data = record(value, 'absentMasters')
+  const absentMs = whole(data['absentMs'], 'absentMs')
+  return {
+    queues: parseQueueData(data['queueData']),
+    absentMs,
+    isOverdue: absentMs >= MAX_ABSENCE_MS,
+    isKnownToAll: true
   }
 }
 
@@ -193,7 +226,9 @@ function comparable(route: TopicRouteData): string {
     brokerAddrs: [...data.brokerAddrs].sort((a, b) => a[0] - b[0])
   }))
   const logical = route.logicalQueues?.map(queues => ({ ...queues, brokers: [...queues.brokers] }))
-  return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical, [...(route.replicaGroups ?? [])]])
+  const absent = route.absent?.map(({ queues, isOverdue, isKnownToAll }) => [queues, isOverdue, isKnownToAll])
+  const groups = [...(route.replicaGroups ?? [])]
+  return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical, groups, absent])
 }
 
 /** The maximum number of queues in a topic: far above real configurations, far below what would crash the process. */
@@ -204,18 +239,18 @@ export const MAX_TOPIC_QUEUES = 100_000
  * topic, else queues 0..writeQueueNums−1 of every broker that allows writing and has a master
  * (`impl/factory/MQClientInstance.java#topicRouteData2TopicPublishInfo`).
  *
- * @param homes brokers whose queues count without a master too
+ * @param masterless brokers whose queues count without a master too
  * @throws RouteError if there are more than {@link MAX_TOPIC_QUEUES}
  * @throws ProtocolError if the order configuration is malformed
  */
-export function publishQueues(topic: string, route: TopicRouteData, homes?: ReadonlySet<string>): MessageQueue[] {
+export function publishQueues(topic: string, route: TopicRouteData, masterless?: ReadonlySet<string>): MessageQueue[] {
   if (route.orderTopicConf !== undefined) return listQueues(topic, orderedCounts(topic, route.orderTopicConf))
   if (route.logicalQueues !== undefined) return listQueues(topic, logicalCounts(route.logicalQueues))
   const brokers = new Map(route.brokerDatas.map(data => [data.brokerName, data.brokerAddrs]))
   const writable = route.queueDatas.filter(
     ({ perm, brokerName }) =>
       (perm & PermName.WRITE) !== 0 &&
-      (brokers.get(brokerName)?.has(MASTER_ID) === true || homes?.has(brokerName) === true)
+      (brokers.get(brokerName)?.has(MASTER_ID) === true || masterless?.has(brokerName) === true)
   )
   return listQueues(
     topic,
@@ -223,8 +258,8 @@ export function publishQueues(topic: string, route: TopicRouteData, homes?: Read
   )
 }
 
-export function hasBroker(route: TopicRouteData, name: string): boolean {
-  return route.brokerDatas.some(({ brokerName }) => brokerName === name)
+export function hasMaster(route: TopicRouteData, name: string): boolean {
+  return route.brokerDatas.some(({ brokerName, brokerAddrs }) => brokerName === name && brokerAddrs.has(MASTER_ID))
 }
 
 /** The brokers that take a topic's sends, also those that have no master at the moment. */
@@ -304,11 +339,12 @@ function listQueues(topic: string, counts: readonly QueueCount[]): MessageQueue[
 
 /**
  * The route of a topic that does not exist yet: that of the template topic, with at most `maxQueueNums` queues per
- * broker (`impl/factory/MQClientInstance.java#updateTopicRouteInfoFromNameServer`).
+ * broker (`impl/factory/MQClientInstance.java#updateTopicRouteInfoFromNameServer`). An absent master has no part in it.
  */
 export function clipQueueNums(route: TopicRouteData, maxQueueNums: number): TopicRouteData {
   return {
     ...route,
+    absent: undefined,
     queueDatas: route.queueDatas.map(data => {
       const queueNums = Math.min(maxQueueNums, data.readQueueNums)
       return { ...data, readQueueNums: queueNums, writeQueueNums: queueNums }

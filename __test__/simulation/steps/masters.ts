@@ -1,7 +1,7 @@
 /** The steps of the mode `masters`. Each is one fault from its beginning to its end, while a service keeps sending. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { MAX_ABSENCE_MS } from '../../../ts/route/key-queues.js'
+import { MAX_ABSENCE_MS } from '../../../ts/route/topic-route-data.js'
 import { queueOfOrderingKey } from '../../../ts/route/ordering-key.js'
 import { KEYED_WAYS, SendLoop, UNKEYED_WAYS } from '../clients/send-loop.js'
 import { SERVICE_TOPIC } from '../clients/service.js'

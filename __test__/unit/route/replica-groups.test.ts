@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TopicPublishInfo } from '../../../ts/route/topic-publish-info.js'
 import { parseTopicRouteData } from '../../../ts/route/topic-route-data.js'
-import { mockTimers } from '../helpers/mock-timers.js'
 
 const NAMES = Array.from({ length: 40 }, (_, index) => `order ${index}`)
 
@@ -10,7 +9,7 @@ const NAMES = Array.from({ length: 40 }, (_, index) => `order ${index}`)
 type Brokers = Record<string, Record<number, string>>
 const WHOLE: Brokers = { a: { 0: 'abc', 2: 'abc' }, b: { 0: 'abc' }, c: { 0: 'abc' } }
 
-function infoOf(brokers: Brokers, topic = 'T', before?: TopicPublishInfo): TopicPublishInfo {
+function infoOf(brokers: Brokers, topic = 'T', absentMasters?: object[]): TopicPublishInfo {
   const filterServerTable: Record<string, string[]> = {}
   const brokerDatas = Object.entries(brokers).map(([brokerName, replicas]) => {
     const addresses = Object.entries(replicas).map(([id, groups]) => {
@@ -20,8 +19,8 @@ function infoOf(brokers: Brokers, topic = 'T', before?: TopicPublishInfo): Topic
     return { brokerName, brokerAddrs: Object.fromEntries(addresses) as object }
   })
   const queueDatas = brokerDatas.map(({ brokerName }) => ({ brokerName, perm: 6, readQueueNums: 2, writeQueueNums: 2 }))
-  const body = Buffer.from(JSON.stringify({ brokerDatas, queueDatas, filterServerTable }))
-  return new TopicPublishInfo(topic, parseTopicRouteData(body), before)
+  const body = Buffer.from(JSON.stringify({ brokerDatas, queueDatas, filterServerTable, absentMasters }))
+  return new TopicPublishInfo(topic, parseTopicRouteData(body))
 }
 
 function places(info: TopicPublishInfo): unknown[] {
@@ -42,22 +41,10 @@ describe('keys, ids and lite topics among replica groups', () => {
     assert.deepEqual(places(infoOf({ ...WHOLE, a: { 2: 'abc' } })), places(infoOf(WHOLE)))
   })
 
-  it('keep them however long a group is away', t => {
-    mockTimers(t)
-    const info = infoOf({ b: { 0: 'abc' } }, 'T', infoOf(WHOLE))
-    t.mock.timers.tick(3_600_000)
-    assert.deepEqual(places(info), places(infoOf(WHOLE)))
-  })
-
-  it('keep them for 35 seconds while a master outside a cluster is away, and then move to the others', t => {
-    mockTimers(t)
-    const before = infoOf({ a: { 0: '' }, b: { 0: '' }, c: { 0: '' } })
-    const others = { b: { 0: '' }, c: { 0: '' } }
-    const info = infoOf(others, 'T', before)
-    t.mock.timers.tick(34_999)
-    assert.deepEqual(places(info), places(before))
-    t.mock.timers.tick(1)
-    assert.deepEqual(places(info), places(infoOf(others)))
+  it('keep them however long a group is away', () => {
+    const queues = { brokerName: 'a', perm: 6, readQueueNums: 2, writeQueueNums: 2 }
+    const absent = [{ queueData: queues, absentMs: 599_000 }]
+    assert.deepEqual(places(infoOf({ b: { 0: 'abc' } }, 'T', absent)), places(infoOf(WHOLE)))
   })
 
   it('leave other sends to the groups that have a master', () => {

@@ -8,6 +8,7 @@
 
 mod admin;
 mod awaited;
+mod departures;
 mod gate;
 mod limits;
 mod outside;

@@ -96,7 +96,7 @@ impl Service for NameServerService {
     }
 
     fn disconnected(&self, connection: &Arc<Connection>, _: &str) {
-        self.tables.write().connection_ended(connection.id());
+        self.tables.write().connection_ended(connection.id(), self.clock.running_time());
         if let Some(controller) = &self.controller {
             controller.disconnected(connection);
         }
@@ -283,13 +283,14 @@ impl NameServerService {
 
     /// If there is no route, registers a client that wants a notification.
     fn route_or_wait(&self, topic: &str, from: &Arc<Connection>, request: &Command<'_>) -> Option<TopicRouteData> {
-        let route = self.tables.read().pickup_topic_route_data(topic);
+        let now = self.clock.running_time();
+        let route = self.tables.read().pickup_topic_route_data(topic, now);
         if route.is_some() || request.ext.get(TELL_WHEN_KNOWN) != Some("true") {
             return route;
         }
         let mut tables = self.tables.write();
         // The topic may have appeared between the two locks.
-        let route = tables.pickup_topic_route_data(topic);
+        let route = tables.pickup_topic_route_data(topic, now);
         if route.is_none() {
             tables.awaited.add(topic, from);
         }
@@ -333,7 +334,7 @@ impl NameServerService {
     fn unregister_broker(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let header: UnRegisterBrokerRequestHeader<'_> = header(request)?;
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
-        self.tables.write().unregister_broker(&address, &header.broker_name);
+        self.tables.write().unregister_broker(&address, &header.broker_name, self.clock.running_time());
         succeed_empty(request, out)
     }
 

@@ -71,7 +71,7 @@ impl NameServerService {
             return Ok(());
         }
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
-        self.tables.write().unregister_broker(&address, &header.broker_name);
+        self.tables.write().unregister_broker(&address, &header.broker_name, self.clock.running_time());
         Err(Refusal::system_error(format!(
             "the broker at {} has a store of cluster {id}, which was recovered under a new id; unless it is the survivor, stop it",
             header.broker_addr

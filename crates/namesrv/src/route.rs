@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::body::{
-    BrokerData, ClusterInfo, DataVersion, MASTER_ID, QueueData, RegisterBrokerBody, TopicConfig, TopicList,
-    TopicQueueMappingInfo, TopicRouteData, perm,
+    BrokerData, ClusterInfo, DataVersion, GRPC_SCHEME, MASTER_ID, QueueData, RegisterBrokerBody, TopicConfig,
+    TopicList, TopicQueueMappingInfo, TopicRouteData, perm,
 };
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::Handled;
 
 use crate::awaited::AwaitedTopics;
+use crate::departures::{Departure, Departures};
 use crate::limits;
 
 /// Cluster and address, which identify a broker process.
@@ -75,6 +76,7 @@ pub(crate) struct RouteTables {
     filter_servers: HashMap<BrokerAddrInfo, Vec<String>>,
     /// Topic to broker name to the mapping of a static topic.
     mappings: HashMap<String, BTreeMap<String, TopicQueueMappingInfo>>,
+    departures: Departures,
     /// Clients that wait for topics.
     pub(crate) awaited: AwaitedTopics,
 }
@@ -138,6 +140,9 @@ impl RouteTables {
         let previous = broker.broker_addrs.insert(broker_id, broker_addr.to_owned());
         let register_first = previous.is_none_or(|address| address.is_empty());
         let is_master = broker_id == MASTER_ID;
+        if is_master {
+            self.departures.returned(broker_name);
+        }
         let is_prime_slave = registration.enable_acting_master.is_some()
             && !is_master
             && broker.broker_addrs.keys().next() == Some(&broker_id);
@@ -257,6 +262,7 @@ impl RouteTables {
 
     /// Forgets a topic, everywhere or on the brokers of one cluster.
     pub(crate) fn delete_topic(&mut self, topic: &str, cluster: Option<&str>) {
+        self.departures.delete_topic(topic, cluster);
         let Some(cluster) = cluster else {
             self.topics.remove(topic);
             return;
@@ -288,7 +294,8 @@ impl RouteTables {
     }
 
     /// Forgets a broker process, and its name and queues when it was the last of that name.
-    pub(crate) fn unregister_broker(&mut self, address: &BrokerAddrInfo, broker_name: &str) {
+    pub(crate) fn unregister_broker(&mut self, address: &BrokerAddrInfo, broker_name: &str, now: Duration) {
+        self.note_departure(address, broker_name, now);
         self.live.remove(address);
         self.filter_servers.remove(address);
         let Some(broker) = self.brokers.get_mut(broker_name) else { return };
@@ -313,23 +320,41 @@ impl RouteTables {
         });
     }
 
+    /// Remembers the queues of a broker, if the process that leaves is its master.
+    fn note_departure(&mut self, address: &BrokerAddrInfo, broker_name: &str, now: Duration) {
+        let master = self.brokers.get(broker_name).and_then(|broker| broker.broker_addrs.get(&MASTER_ID));
+        if master != Some(&address.broker_addr) {
+            return;
+        }
+        let mut servers = self.filter_servers.get(address).into_iter().flatten();
+        let queues = self.topics.iter().filter_map(|(topic, all)| Some((topic.clone(), all.get(broker_name)?.clone())));
+        let departure = Departure {
+            cluster: address.cluster_name.clone(),
+            since: now,
+            has_grpc_port: servers.any(|server| server.starts_with(GRPC_SCHEME)),
+            queues: queues.collect(),
+        };
+        self.departures.left(broker_name, departure);
+    }
+
     /// Whether a broker has registered over a connection.
     pub(crate) fn has_broker_on(&self, connection: &Connection) -> bool {
         self.live.values().any(|live| live.connection.id() == connection.id())
     }
 
     /// Forgets the brokers that registered over a connection, and the client on it.
-    pub(crate) fn connection_ended(&mut self, connection_id: u64) {
+    pub(crate) fn connection_ended(&mut self, connection_id: u64, now: Duration) {
         self.awaited.forget(connection_id);
-        self.forget(|live| live.connection.id() == connection_id);
+        self.forget(now, |live| live.connection.id() == connection_id);
     }
 
     /// Forgets the brokers that are silent for too long and returns their connections.
     pub(crate) fn expire(&mut self, now: Duration) -> Vec<Arc<Connection>> {
-        self.forget(|live| live.last_update + live.timeout < now)
+        self.departures.forget_retired(now);
+        self.forget(now, |live| live.last_update + live.timeout < now)
     }
 
-    fn forget(&mut self, gone: impl Fn(&BrokerLiveInfo) -> bool) -> Vec<Arc<Connection>> {
+    fn forget(&mut self, now: Duration, gone: impl Fn(&BrokerLiveInfo) -> bool) -> Vec<Arc<Connection>> {
         let addresses: Vec<_> =
             self.live.iter().filter(|(_, live)| gone(live)).map(|(address, _)| address.clone()).collect();
         let mut connections = Vec::with_capacity(addresses.len());
@@ -342,13 +367,13 @@ impl RouteTables {
             if let Some(live) = self.live.get(&address) {
                 connections.push(Arc::clone(&live.connection));
             }
-            self.unregister_broker(&address, &owner);
+            self.unregister_broker(&address, &owner, now);
         }
         connections
     }
 
     /// The topic's route (105); `None` when no registered broker has it.
-    pub(crate) fn pickup_topic_route_data(&self, topic: &str) -> Option<TopicRouteData> {
+    pub(crate) fn pickup_topic_route_data(&self, topic: &str, now: Duration) -> Option<TopicRouteData> {
         let queues = self.topics.get(topic)?;
         let broker_datas: Vec<_> = queues.keys().filter_map(|name| self.brokers.get(name)).cloned().collect();
         if broker_datas.is_empty() {
@@ -365,6 +390,7 @@ impl RouteTables {
             }
         }
         Some(TopicRouteData {
+            absent_masters: self.departures.of_topic(topic, now),
             broker_datas,
             filter_server_table,
             order_topic_conf: None,

@@ -8,7 +8,7 @@ import { mapPaced } from '../../client/paced.js'
 import { InvalidArgumentError, RouteError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { type MessageQueue, compareText } from '../../message/message-queue.js'
-import { wholeRoute } from '../../route/replica-groups.js'
+import { wholeRoute } from '../../route/whole-route.js'
 import { PermName, type TopicRouteData, subscribeQueues } from '../../route/topic-route-data.js'
 import { pause, timers } from '../../timers.js'
 
@@ -82,7 +82,8 @@ export class TargetTopic {
 
   /** @throws RouteError while a broker is down, Error if what is written could not be read again */
   static async open(admin: Admin, topic: string): Promise<TargetTopic> {
-    const route = await admin.topics.route(topic)
+    // A topic is often restored because a master is lost, so one that has just left must not hold that up.
+    const route = { ...(await admin.topics.route(topic)), absent: undefined }
     const masters = await admin.requests.mastersOf(topic, {})
     for (const { brokerName, perm, readQueueNums, writeQueueNums } of wholeRoute(topic, route).route.queueDatas) {
       if (!masters.some(master => master.brokerName === brokerName))

@@ -64,15 +64,12 @@ export class PublishTable implements ProducerInner {
     return this.#infos.has(topic) && this.#usable(topic) === undefined
   }
 
-  updateTopicRoute(topic: string, route: TopicRouteData, removedFrom?: readonly string[]): void {
+  updateTopicRoute(topic: string, route: TopicRouteData): void {
     if (!this.#infos.has(topic)) return
     const name = this.userTopic(topic)
     this.#lastTopic = undefined
     this.#lastInfo = undefined
-    this.#infos.set(
-      topic,
-      new TopicPublishInfo(name, this.#withTemplate(topic, route), this.#infos.get(topic), removedFrom)
-    )
+    this.#infos.set(topic, new TopicPublishInfo(name, this.#withTemplate(topic, route), this.#infos.get(topic)))
   }
 
   /** Stops using a topic, or all. The next send looks it up again. */

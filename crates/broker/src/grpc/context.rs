@@ -13,13 +13,14 @@ use rocketmq_broker_core::ops::quotas::connections::ConnectionUsers;
 use rocketmq_broker_core::ops::send::SendBatch;
 use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
 use rocketmq_broker_core::{names, quota};
+use rocketmq_codec::body::GRPC_SCHEME;
 use rocketmq_env::Clock;
 use rocketmq_remoting::{Client as RemotingClient, Slot};
 use smol_str::SmolStr;
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::client::{ClientKey, Clients};
-use super::directory::{Directory, SCHEME};
+use super::directory::Directory;
 use super::links::{Dialer, Links};
 use super::memory::{Account, Pool, Share};
 use super::proto::{self, Code, Status, name_of};
@@ -82,7 +83,7 @@ impl Grpc {
             clients: Clients::default(),
             directory,
             broker_name,
-            address: advertisement.trim_start_matches(SCHEME).into(),
+            address: advertisement.trim_start_matches(GRPC_SCHEME).into(),
             master: Arc::clone(master),
             connection_clock,
             next_brokers: Default::default(),

@@ -17,16 +17,8 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
     if let [] | [_] = targets {
         return Ok(vec![targets.first().map_or(&grpc.broker_name, |target| &target.name).clone()]);
     }
-    let queues = targets.iter().fold(0i32, |sum, target| sum.saturating_add(target.ordered_queues));
-    let owner = |group: &str| {
-        let mut queue = consistent_hash(java_string_hash(group), queues);
-        targets.iter().find_map(|target| {
-            queue -= target.ordered_queues;
-            (queue < 0).then_some(&target.name)
-        })
-    };
     let groups = messages.iter().filter_map(|message| ordering_key(message.system_properties.as_ref()?));
-    let mut owners = groups.filter_map(owner);
+    let mut owners = groups.filter_map(|group| owner(targets, group));
     if let Some(first) = owners.next() {
         let is_one = owners.all(|other| other == first);
         ensure!(
@@ -39,7 +31,7 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
     let ids = messages.iter().filter_map(|message| message.user_properties.get(name::DEDUPLICATION_ID));
     let mut homes = ids.filter_map(|id| {
         // One whose master is away keeps its ids.
-        let candidates = targets.iter().filter(|target| target.ordered_queues > 0);
+        let candidates = targets.iter().filter(|target| target.ordered_queues > 0 && !target.is_overdue());
         candidates.map(|target| &target.name).max_by_key(|name| (affinity(id, name), *name))
     });
     if let Some(first) = homes.next() {
@@ -58,6 +50,22 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
         None => names.push(grpc.broker_name.clone()),
     }
     Ok(names)
+}
+
+/// The broker of a message group; `None` if there is no queue.
+fn owner<'t>(targets: &'t [Target], group: &str) -> Option<&'t SmolStr> {
+    let home = owner_among(targets.iter(), group).filter(|home| !home.is_overdue());
+    let remaining = targets.iter().filter(|target| !target.is_overdue());
+    home.or_else(|| owner_among(remaining, group)).map(|target| &target.name)
+}
+
+fn owner_among<'t>(mut targets: impl Iterator<Item = &'t Target> + Clone, group: &str) -> Option<&'t Target> {
+    let queues = targets.clone().fold(0i32, |sum, target| sum.saturating_add(target.ordered_queues));
+    let mut queue = consistent_hash(java_string_hash(group), queues);
+    targets.find(|target| {
+        queue -= target.ordered_queues;
+        queue < 0
+    })
 }
 
 /// One of this broker's `count` queues.
@@ -99,7 +107,39 @@ fn consistent_hash(hash: i32, buckets: i32) -> i32 {
 
 #[cfg(test)]
 mod tests {
+    use rocketmq_codec::body::{AbsentMaster, BrokerData, QueueData, TopicRouteData};
+
+    use super::super::directory::targets_in;
     use super::*;
+
+    /// The broker of each of some message groups, if `b` of three brokers has been away for this long.
+    fn owners(absent_ms: Option<u64>) -> Vec<SmolStr> {
+        let mut route = TopicRouteData::default();
+        for name in ["a", "b", "c"].map(str::to_owned) {
+            let queue_data =
+                QueueData { broker_name: name.clone(), perm: 6, write_queue_nums: 4, ..Default::default() };
+            if let Some(absent_ms) = absent_ms.filter(|_| name == "b") {
+                route.absent_masters.push(AbsentMaster { absent_ms, has_grpc_port: true, queue_data });
+                continue;
+            }
+            route.queue_datas.push(queue_data);
+            route.filter_server_table.insert(name.clone(), vec!["grpc://x:1".to_owned()]);
+            let broker_addrs = [(0, name.clone())].into();
+            route.broker_datas.push(BrokerData { broker_name: name, broker_addrs, ..Default::default() });
+        }
+        let targets = targets_in("a", "T", &route, &[]);
+        (0..60).map(|index| owner(&targets, &format!("customer {index}")).unwrap().clone()).collect()
+    }
+
+    #[test]
+    fn only_the_message_groups_of_an_overdue_broker_move() {
+        let whole = owners(None);
+        assert!(whole.iter().any(|name| name == "b"));
+        assert_eq!(owners(Some(1_000)), whole);
+        for (now, before) in owners(Some(35_000)).iter().zip(&whole) {
+            assert!(now != "b" && (now == before || before == "b"), "from {before} to {now}");
+        }
+    }
 
     #[test]
     fn message_groups_are_hashed_as_by_guava() {

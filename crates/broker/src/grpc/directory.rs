@@ -9,17 +9,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use rocketmq_broker_core::meta::topic::topic_sys_flag;
-use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
+use rocketmq_codec::body::{GRPC_SCHEME, MASTER_ID, QueueData, RETIRED_AFTER, TopicRouteData, perm};
 use rocketmq_remoting::task::spawn;
 use smol_str::SmolStr;
 
 use crate::cluster::replica_groups::absent_queues;
 use crate::cluster::topic_routes::TopicRoutes;
 
-pub(super) const SCHEME: &str = "grpc://";
 const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
 const MAX_AGE: Duration = Duration::from_secs(1);
-/// Longer than `registerNameServerPeriod` is by default.
+/// How long the sends for a broker that is away wait for it. Longer than `registerNameServerPeriod` is by default.
 const MAX_ABSENCE: Duration = Duration::from_secs(35);
 /// Clients name the topics, so all are forgotten when they are this many.
 const MAX_TOPICS: usize = 100_000;
@@ -32,8 +31,30 @@ pub(super) struct Target {
     pub(super) is_writable: bool,
     /// Its share of the message groups.
     pub(super) ordered_queues: i32,
-    /// Since when routes lack it. It keeps its share for a while, because a name server may just have restarted.
-    missing_since: Option<Instant>,
+    absence: Option<Absence>,
+}
+
+impl Target {
+    /// Whether routes have lacked it for so long that its message groups move. It still has its share, so that no others do.
+    pub(super) fn is_overdue(&self) -> bool {
+        self.absence.is_some_and(|absence| absence.duration() >= MAX_ABSENCE)
+    }
+}
+
+/// For how long routes have lacked a broker.
+#[derive(Debug, Clone, Copy)]
+struct Absence {
+    noticed_at: Instant,
+    /// Before that, according to a name server.
+    earlier: Duration,
+    /// Whether the latest route told of it. Apache's name server does not, nor one that has just restarted.
+    is_told: bool,
+}
+
+impl Absence {
+    fn duration(self) -> Duration {
+        self.earlier + self.noticed_at.elapsed()
+    }
 }
 
 struct Entry {
@@ -56,13 +77,65 @@ pub(super) struct Directory {
 
 /// The `host:port` of the gRPC port of the broker at `address`.
 fn grpc_address_at<'r>(route: &'r TopicRouteData, address: &str) -> Option<&'r str> {
-    route.filter_server_table.get(address)?.iter().find_map(|each| each.strip_prefix(SCHEME))
+    route.filter_server_table.get(address)?.iter().find_map(|each| each.strip_prefix(GRPC_SCHEME))
 }
 
 /// That of any replica of a broker.
 pub(super) fn grpc_address<'r>(route: &'r TopicRouteData, broker_name: &str) -> Option<&'r str> {
     let broker = route.broker_datas.iter().find(|broker| broker.broker_name == broker_name)?;
     broker.broker_addrs.values().find_map(|address| grpc_address_at(route, address))
+}
+
+/// The brokers of a route that have a gRPC port, and those that it has lost.
+pub(super) fn targets_in(own_name: &str, topic: &str, route: &TopicRouteData, before: &[&Target]) -> Arc<[Target]> {
+    let mut targets = BTreeMap::new();
+    let fresh = Absence { noticed_at: Instant::now(), earlier: Duration::ZERO, is_told: false };
+    for &target in before {
+        let absence = Absence { is_told: false, ..target.absence.unwrap_or(fresh) };
+        if absence.duration() < RETIRED_AFTER {
+            targets.insert(&*target.name, Target { is_writable: false, absence: Some(absence), ..target.clone() });
+        }
+    }
+    let present = |name: &str, is_writable, ordered_queues: i32| Target {
+        name: name.into(),
+        is_writable,
+        ordered_queues: ordered_queues.clamp(0, 1 << 16),
+        absence: None,
+    };
+    let is_reachable = |name: &str| name == own_name || grpc_address(route, name).is_some();
+    let share = |data: &QueueData| match data.perm & perm::WRITE != 0 && data.write_queue_nums > 0 {
+        true => topic_sys_flag::lite_share(data.topic_sys_flag).unwrap_or(data.write_queue_nums),
+        false => 0,
+    };
+    for master in route.absent_masters.iter().filter(|master| master.has_grpc_port) {
+        let name = master.queue_data.broker_name.as_str();
+        let remembered = targets.get(name).and_then(|target| target.absence).map(Absence::duration);
+        let earlier = Duration::from_millis(master.absent_ms).max(remembered.unwrap_or_default());
+        let absence = Some(Absence { earlier, is_told: true, ..fresh });
+        targets.insert(name, Target { absence, ..present(name, false, share(&master.queue_data)) });
+    }
+    for data in route.queue_datas.iter().filter(|data| is_reachable(&data.broker_name)) {
+        let queues = share(data);
+        targets.insert(&data.broker_name, present(&data.broker_name, queues > 0, queues));
+    }
+    let absent = absent_queues(topic, route, is_reachable);
+    for data in &absent {
+        targets.insert(&data.broker_name, present(&data.broker_name, false, share(data)));
+    }
+    // `broker-a:8;broker-b:8` fixes the shares, whatever becomes of those brokers.
+    let fixed = route.order_topic_conf.iter().flat_map(|text| text.split(';'));
+    let fixed: Vec<_> = fixed
+        .filter_map(|part| part.split_once(':'))
+        .filter_map(|(name, count)| Some((name, count.parse().ok()?)))
+        .collect();
+    if !fixed.is_empty() {
+        targets.values_mut().for_each(|target| target.ordered_queues = 0);
+    }
+    for (name, count) in fixed {
+        let is_writable = targets.get(name).is_some_and(|target| target.is_writable);
+        targets.insert(name, present(name, is_writable, count));
+    }
+    targets.into_values().collect()
 }
 
 impl Directory {
@@ -72,6 +145,9 @@ impl Directory {
 
     /// Asks the name servers now.
     pub(super) async fn lookup(&self, topic: &str) -> Option<Arc<TopicRouteData>> {
+        // Asked first, so that a broker which registers in between does not seem to have lost the topic.
+        let everybody =
+            if self.has_untold_absence(topic) { self.routes.lookup(TOPIC_OF_EVERY_BROKER).await } else { None };
         let (as_of, route) = (Instant::now(), self.routes.lookup(topic).await);
         let mut topics = self.topics.write();
         if topics.len() >= MAX_TOPICS {
@@ -86,7 +162,10 @@ impl Directory {
         entry.checked_at = Instant::now();
         // A slow lookup must not undo a later one.
         if let Some(route) = route.as_ref().filter(|_| as_of >= entry.as_of) {
-            (entry.targets, entry.as_of) = (self.targets_in(topic, route, &entry.targets), as_of);
+            let registered = everybody.iter().flat_map(|route| &route.broker_datas);
+            let may_be_away = |target: &&Target| !registered.clone().any(|broker| broker.broker_name == target.name);
+            let before: Vec<_> = entry.targets.iter().filter(may_be_away).collect();
+            (entry.targets, entry.as_of) = (targets_in(&self.own_name, topic, route, &before), as_of);
             if topic == TOPIC_OF_EVERY_BROKER {
                 self.masters.write().extend(route.broker_datas.iter().map(|broker| {
                     let master = broker.broker_addrs.get(&MASTER_ID).and_then(|master| grpc_address_at(route, master));
@@ -97,48 +176,10 @@ impl Directory {
         route
     }
 
-    fn targets_in(&self, topic: &str, route: &TopicRouteData, before: &[Target]) -> Arc<[Target]> {
-        let mut targets = BTreeMap::new();
-        for target in before {
-            let since = target.missing_since.unwrap_or_else(Instant::now);
-            if since.elapsed() < MAX_ABSENCE {
-                targets
-                    .insert(&*target.name, Target { is_writable: false, missing_since: Some(since), ..target.clone() });
-            }
-        }
-        let present = |name: &str, is_writable, ordered_queues: i32| Target {
-            name: name.into(),
-            is_writable,
-            ordered_queues: ordered_queues.clamp(0, 1 << 16),
-            missing_since: None,
-        };
-        let is_reachable = |name: &str| name == self.own_name || grpc_address(route, name).is_some();
-        let share = |data: &QueueData| match data.perm & perm::WRITE != 0 && data.write_queue_nums > 0 {
-            true => topic_sys_flag::lite_share(data.topic_sys_flag).unwrap_or(data.write_queue_nums),
-            false => 0,
-        };
-        for data in route.queue_datas.iter().filter(|data| is_reachable(&data.broker_name)) {
-            let queues = share(data);
-            targets.insert(&data.broker_name, present(&data.broker_name, queues > 0, queues));
-        }
-        let absent = absent_queues(topic, route, is_reachable);
-        for data in &absent {
-            targets.insert(&data.broker_name, present(&data.broker_name, false, share(data)));
-        }
-        // `broker-a:8;broker-b:8` fixes the shares, whatever becomes of those brokers.
-        let fixed = route.order_topic_conf.iter().flat_map(|text| text.split(';'));
-        let fixed: Vec<_> = fixed
-            .filter_map(|part| part.split_once(':'))
-            .filter_map(|(name, count)| Some((name, count.parse().ok()?)))
-            .collect();
-        if !fixed.is_empty() {
-            targets.values_mut().for_each(|target| target.ordered_queues = 0);
-        }
-        for (name, count) in fixed {
-            let is_writable = targets.get(name).is_some_and(|target| target.is_writable);
-            targets.insert(name, present(name, is_writable, count));
-        }
-        targets.into_values().collect()
+    /// Whether a broker has left the topic's route for a reason that is not known: it may be down, or have lost the topic.
+    fn has_untold_absence(&self, topic: &str) -> bool {
+        let is_untold = |target: &Target| target.absence.is_some_and(|absence| !absence.is_told);
+        self.topics.read().get(topic).is_some_and(|entry| entry.targets.iter().any(is_untold))
     }
 
     /// The brokers of a topic that have a gRPC port, sorted by name. The first call after a pause waits for the name servers, because

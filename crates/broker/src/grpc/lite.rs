@@ -37,7 +37,8 @@ pub(super) async fn sync(call: &Call, mut request: SyncLiteSubscriptionRequest) 
         .try_for_each(|name| validate_lite_topic(name))
         .map_err(|remark| Status::new(Code::IllegalLiteTopic, remark))?;
     let targets = if call.is_forwarded { Default::default() } else { grpc.directory.targets(parent).await };
-    let mut brokers: BTreeSet<SmolStr> = targets.iter().map(|target| target.name.clone()).collect();
+    let mut brokers: BTreeSet<SmolStr> =
+        targets.iter().filter(|target| !target.is_overdue()).map(|target| target.name.clone()).collect();
     brokers.extend(brokers.is_empty().then(|| grpc.broker_name.clone()));
     let client = touch(call)?;
     // Node.js sends its empty set at its start and does not wait, so that must not undo the subscription that follows it.

@@ -11,12 +11,12 @@ use rocketmq_broker_core::meta::topic::Topic;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::admin::topics;
-use rocketmq_codec::body::{QueueData, perm};
+use rocketmq_codec::body::{GRPC_SCHEME, QueueData, perm};
 use rocketmq_codec::language_code;
 use tokio::sync::oneshot;
 
 use super::context::Call;
-use super::directory::{SCHEME, grpc_address};
+use super::directory::grpc_address;
 use super::message_types::{ALL_TYPES, accepted_types};
 use super::proto::{
     self, Address, AddressScheme, Assignment, Broker, Code, Endpoints, MessageQueue, MessageType, Permission,
@@ -33,7 +33,7 @@ const MAX_HOST_BYTES: usize = 255;
 /// What a broker with this gRPC port registers with the name servers.
 pub(crate) fn advertisement(core: &Core, port: u16) -> String {
     let port = core.config().grpc_advertised_port.unwrap_or(port);
-    format!("{SCHEME}{}", host_and_port(&core.advertised().host, port))
+    format!("{GRPC_SCHEME}{}", host_and_port(&core.advertised().host, port))
 }
 
 fn endpoints_of(address: &str) -> Option<Endpoints> {

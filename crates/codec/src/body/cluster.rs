@@ -1,6 +1,7 @@
 //! Cluster bodies: routes, clusters, lists.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,11 +11,18 @@ use super::TopicQueueMappingInfo;
 pub const MASTER_ID: i64 = 0;
 /// An extension: an entry among a broker's filter servers that begins with this names a replica group of its node.
 pub const REPLICA_GROUP_SCHEME: &str = "group://";
+/// Marks the entry of a list of filter servers that is the address of the broker's gRPC port.
+pub const GRPC_SCHEME: &str = "grpc://";
+/// A master that has been away for this long no longer has a place among a topic's queues (`ts/client/absent-masters.ts`).
+pub const RETIRED_AFTER: Duration = Duration::from_secs(600);
 
 /// Response body of GET_ROUTEINFO_BY_TOPIC (105), `TopicRouteData.java`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicRouteData {
+    /// Not Apache's: the masters that had the topic and have just left.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub absent_masters: Vec<AbsentMaster>,
     /// Brokers that have queues of the topic.
     pub broker_datas: Vec<BrokerData>,
     /// Filter servers by broker address.
@@ -27,6 +35,18 @@ pub struct TopicRouteData {
     /// Static topics: mapping by broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_queue_mapping_by_broker: Option<BTreeMap<String, TopicQueueMappingInfo>>,
+}
+
+/// A master that has left a route less than [`RETIRED_AFTER`] ago.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AbsentMaster {
+    /// For how long it has been away.
+    pub absent_ms: u64,
+    /// Only such a broker has a share of the message groups that arrive over gRPC.
+    pub has_grpc_port: bool,
+    /// Its queues when it left.
+    pub queue_data: QueueData,
 }
 
 /// A broker name and its addresses, `BrokerData.java`.

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod controller;
+mod departures;
 #[path = "../../../testkit/shared/ports.rs"]
 mod ports;
 mod protection;

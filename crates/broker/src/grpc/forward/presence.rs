@@ -47,7 +47,8 @@ async fn masters(call: &Call, client: &Client) -> Vec<(SmolStr, SmolStr)> {
     };
     for topic in &topics {
         brokers.insert(grpc.broker_name.clone());
-        brokers.extend(grpc.directory.targets(topic).await.iter().map(|target| target.name.clone()));
+        let targets = grpc.directory.targets(topic).await;
+        brokers.extend(targets.iter().filter(|target| !target.is_overdue()).map(|target| target.name.clone()));
     }
     let mut masters = Vec::new();
     for broker in brokers {

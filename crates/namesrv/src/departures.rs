@@ -1,0 +1,61 @@
+//! The masters that have just left. A client that starts meanwhile learns of them with the route, so it gives keys and queues the
+//! same places as the clients that saw them leave.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use rocketmq_codec::body::{AbsentMaster, QueueData, RETIRED_AFTER};
+
+use crate::limits;
+
+/// A broker that has lost its master.
+#[derive(Debug)]
+pub(crate) struct Departure {
+    pub(crate) cluster: String,
+    pub(crate) since: Duration,
+    pub(crate) has_grpc_port: bool,
+    /// By topic, as they were when the master left.
+    pub(crate) queues: HashMap<String, QueueData>,
+}
+
+/// By broker name.
+#[derive(Debug, Default)]
+pub(crate) struct Departures(BTreeMap<String, Departure>);
+
+impl Departures {
+    pub(crate) fn left(&mut self, broker_name: &str, departure: Departure) {
+        self.0.insert(broker_name.to_owned(), departure);
+        let count = |departures: &Self| departures.0.values().map(|each| each.queues.len()).sum::<usize>();
+        while self.0.len() > limits::MAX_ABSENT_MASTERS || count(self) > limits::MAX_ABSENT_TOPICS {
+            let Some((oldest, _)) = self.0.iter().min_by_key(|(_, each)| each.since) else { return };
+            self.0.remove(&oldest.clone());
+        }
+    }
+
+    pub(crate) fn returned(&mut self, broker_name: &str) {
+        self.0.remove(broker_name);
+    }
+
+    pub(crate) fn delete_topic(&mut self, topic: &str, cluster: Option<&str>) {
+        for departure in self.0.values_mut().filter(|each| cluster.is_none_or(|cluster| cluster == each.cluster)) {
+            departure.queues.remove(topic);
+        }
+    }
+
+    pub(crate) fn forget_retired(&mut self, now: Duration) {
+        self.0.retain(|_, departure| now.saturating_sub(departure.since) < RETIRED_AFTER);
+    }
+
+    /// Those that had a topic, in the order of their names.
+    pub(crate) fn of_topic(&self, topic: &str, now: Duration) -> Vec<AbsentMaster> {
+        let absent_master = |departure: &Departure| {
+            let absence = Some(now.saturating_sub(departure.since)).filter(|absence| *absence < RETIRED_AFTER)?;
+            Some(AbsentMaster {
+                absent_ms: absence.as_millis() as u64,
+                has_grpc_port: departure.has_grpc_port,
+                queue_data: departure.queues.get(topic)?.clone(),
+            })
+        };
+        self.0.values().filter_map(absent_master).collect()
+    }
+}
