@@ -119,6 +119,11 @@ export class AbsentMasters {
     return [...new Set(recent.flatMap(({ broker }) => broker?.brokerAddrs.get(MASTER_ID) ?? []))]
   }
 
+  /** A broker can be reached again, so it may be about to register. */
+  searchSoon(): void {
+    for (const [brokerName, { gaps }] of this.#absences) this.#startSearch(brokerName, gaps)
+  }
+
   stop(): void {
     this.#isStopped = true
     for (const { gaps, timer } of this.#absences.values()) {
@@ -135,9 +140,11 @@ export class AbsentMasters {
   #open(topic: string, gap: Gap): void {
     const { brokerName } = gap.queues
     if (this.has(topic, brokerName)) return
-    const earlier = this.#absences.get(brokerName)
-    timers.clearTimeout(earlier?.timer)
-    const gaps = (earlier?.gaps ?? new Map<string, Gap>()).set(topic, gap)
+    this.#startSearch(brokerName, (this.#absences.get(brokerName)?.gaps ?? new Map<string, Gap>()).set(topic, gap))
+  }
+
+  #startSearch(brokerName: string, gaps: Absence['gaps']): void {
+    timers.clearTimeout(this.#absences.get(brokerName)?.timer)
     const absence = { gaps, pause: new Backoff(FIRST_PAUSE_MS, MAX_PAUSE_MS) }
     this.#absences.set(brokerName, absence)
     this.#searchLater(brokerName, absence, 0)

@@ -52,6 +52,8 @@ export interface GroupSubscriptions {
   /** One of `MessageModel`. */
   readonly messageModel: string
   readonly subscriptions: readonly TopicFilter[]
+  /** The highest `subVersion` among them, or 0. */
+  readonly latestVersion: number
   /** The filters of the topics on which the members differ. Only our broker has them. */
   readonly memberFilters: readonly TopicFilter[]
   /** Whether the broker defers a message that only another member's filter wants, so that none is lost. */
@@ -380,7 +382,7 @@ export class BrokerApi {
   ): Promise<GroupSubscriptions> {
     const code = RequestCode.GET_CONSUMER_CONNECTION_LIST
     const { body } = await this.invoke(address, code, { consumerGroup, withoutMembers: true }, options)
-    type Sent = { topic?: unknown; subString?: unknown; tagsSet?: unknown } | null
+    type Sent = { topic?: unknown; subString?: unknown; tagsSet?: unknown; subVersion?: unknown } | null
     const group = (parseFastJson(body, 'the consumer connections') ?? {}) as {
       messageModel?: unknown
       subscriptionTable?: Record<string, Sent>
@@ -392,8 +394,10 @@ export class BrokerApi {
       subString: String(data?.subString),
       tagsSet: Array.isArray(data?.tagsSet) ? data.tagsSet.map(String) : []
     })
+    const versions = Object.values(group.subscriptionTable ?? {}).map(data => Number(data?.subVersion) || 0)
     return {
       messageModel: String(group.messageModel),
+      latestVersion: versions.reduce((latest, version) => Math.max(latest, version), 0),
       subscriptions: Object.entries(group.subscriptionTable ?? {}).map(([topic, data]) => filterOf(topic, data)),
       memberFilters: (group.memberFilters ?? []).map(data => filterOf(data?.topic, data)),
       defersMessages: group.defersMessages === true

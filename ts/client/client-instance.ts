@@ -57,6 +57,8 @@ export interface ConsumerInner {
   updateTopicRoute(topic: string, route: TopicRouteData): void
   /** Rebalances; returns whether the assignment is complete. Never rejects. */
   doRebalance(): Promise<boolean>
+  /** A broker says that the group has changed. A rebalance follows. */
+  notified?(address: string): void
   /** The connection to a broker has closed. */
   disconnected?(address: string): void
   /** A broker has accepted a heartbeat after a lost connection. */
@@ -163,6 +165,7 @@ export class ClientInstance {
   readonly #topicRoutes: TopicRouteService
   /** Name servers that have responded on their current connection. */
   readonly #nameServersConnected = new Set<string>()
+  readonly #duplicateIds: DuplicateIdDetector
   #fullChecksLeft = FULL_DUPLICATE_ID_CHECKS
   #starting: Promise<void> | undefined
   #state: ServiceState = ServiceState.CREATE_JUST
@@ -194,6 +197,8 @@ export class ClientInstance {
     this.nameServerApi = new NameServerApi(this.remoting, nameServers, address => this.#nameServerResponded(address))
     this.innerProducer = new InnerProducer(this)
     this.#ownStatus = new ClientStatus(config)
+    const consequence = 'replies and transaction checks may reach the wrong one'
+    this.#duplicateIds = new DuplicateIdDetector(clientId, consequence, this.report)
     this.#heartbeats = this.#heartbeatService()
     this.masters = new MasterWatch({
       remoting: this.remoting,
@@ -321,9 +326,9 @@ export class ClientInstance {
     this.updateTopicRoute(topic).catch((error: unknown) => this.#failed(error, 'refreshing topic routes', report))
   }
 
-  /** A name server announced this topic; fetches its route if a member needs it. */
-  topicAppeared(topic: string): void {
-    void this.#topicRoutes.refreshIfUsed(topic)
+  /** Fetches a topic's route if a member needs it. A failure is reported. */
+  refreshRouteIfUsed(topic: string): Promise<void> {
+    return this.#topicRoutes.refreshIfUsed(topic)
   }
 
   /**
@@ -509,27 +514,21 @@ export class ClientInstance {
     this.#tasks.every(firstOffsetsMs, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
     // A generated name is unique. Consumers detect duplicate ids at each rebalance.
     if (this.config.instanceName !== 'DEFAULT') {
-      const consequence = 'replies and transaction checks may reach the wrong one'
-      const duplicateIds = new DuplicateIdDetector(this.clientId, consequence, this.report)
-      this.#tasks.every(
-        DUPLICATE_ID_INTERVAL_MS,
-        DUPLICATE_ID_INTERVAL_MS,
-        () => void this.#checkDuplicateIds(duplicateIds)
-      )
+      this.#tasks.every(DUPLICATE_ID_INTERVAL_MS, DUPLICATE_ID_INTERVAL_MS, () => void this.#checkDuplicateIds())
     }
   }
 
-  async #checkDuplicateIds(duplicateIds: DuplicateIdDetector): Promise<void> {
+  async #checkDuplicateIds(): Promise<void> {
     // All clients are in the inner producer's group, so that list is long and is fetched only until it shows no
     // duplicate. One that starts later checks it itself.
-    const isNew = this.#fullChecksLeft-- > 0
+    const isNew = this.#fullChecksLeft-- > 0 || this.#duplicateIds.isUndecided
     const own = [...this.#producers.keys()].find(name => name !== CLIENT_INNER_PRODUCER_GROUP)
     const group = isNew ? CLIENT_INNER_PRODUCER_GROUP : own
     const [address] = this.routes.addresses(true)
     if (group === undefined || address === undefined) return
     try {
       const clientIds = await this.brokerApi.getProducerIdList(address, group, this.waitOptions())
-      duplicateIds.check(group, clientIds)
+      this.#duplicateIds.check(group, clientIds)
       if (clientIds.filter(id => id === this.clientId).length === 1) this.#fullChecksLeft = 0
     } catch {
       // A failed or refused request is ignored: nothing depends on it.
@@ -573,6 +572,7 @@ export class ClientInstance {
       isRunning: () => this.#state === ServiceState.RUNNING,
       emit: event => this.emit(event),
       reconnected: () => {
+        this.absentMasters.searchSoon()
         this.rebalanceImmediately()
         for (const consumer of this.#consumers.values()) consumer.reconnected?.()
       },
@@ -604,6 +604,7 @@ export class ClientInstance {
     // Not by the routes: a master that stops may have left them already, and its successor may lack the latest commits.
     if (!this.nameServerApi.nameServers.addresses.includes(address)) {
       for (const consumer of this.#consumers.values()) consumer.disconnected?.(address)
+      this.#duplicateIds.connectionLost()
     }
     this.followers?.disconnected(address, reason)
     this.#heartbeats.closed(address, reason)

@@ -26,10 +26,11 @@ export class ClientRemotingProcessor {
   async processRequest(address: string, request: RemotingCommand): Promise<RemotingResponse | undefined> {
     switch (request.code) {
       case RequestCode.NOTIFY_CONSUMER_IDS_CHANGED:
+        this.#instance.selectConsumer(request.extFields['consumerGroup'] ?? '')?.notified?.(address)
         this.#instance.rebalanceImmediately()
         return { code: ResponseCode.SUCCESS }
       case RequestCode.GET_ROUTEINFO_BY_TOPIC:
-        this.#instance.topicAppeared(request.extFields['topic'] ?? '')
+        void this.#instance.refreshRouteIfUsed(request.extFields['topic'] ?? '')
         return { code: ResponseCode.SUCCESS }
       case RequestCode.NOTIFY_UNSUBSCRIBE_LITE: {
         const { consumerGroup = '', liteTopic = '' } = request.extFields

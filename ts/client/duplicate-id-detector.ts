@@ -4,6 +4,11 @@ import { timers } from '../timers.js'
 
 /** A broken connection stays listed until its broker notices; an entry that lasts longer than this is live. */
 const VALID_MS = 60_000
+/**
+ * Apache's broker lists a connection that it has not seen end for two minutes, and checks that every ten seconds. After
+ * a freeze it does so for each connection that this client has opened and closed meanwhile.
+ */
+const VALID_AFTER_LOSS_MS = 150_000
 
 /**
  * Detects another process that uses our client id. Brokers list the members of a group by connection
@@ -14,6 +19,7 @@ export class DuplicateIdDetector {
   readonly #clientId: string
   readonly #report: ErrorReporter
   readonly #consequence: string
+  #validMs = VALID_MS
   #sinceMs: number | undefined
   #reported = false
 
@@ -24,6 +30,17 @@ export class DuplicateIdDetector {
     this.#report = report
   }
 
+  /** Whether the id is listed twice, but not yet for long enough to report it. */
+  get isUndecided(): boolean {
+    return this.#sinceMs !== undefined && !this.#reported
+  }
+
+  /** A further entry may be this client's own from now on: a frozen broker adds it whenever it wakes. */
+  connectionLost(): void {
+    this.#validMs = VALID_AFTER_LOSS_MS
+    this.#sinceMs = undefined
+  }
+
   /** Checks a broker's member list of a group. */
   check(group: string, members: readonly string[]): void {
     if (members.indexOf(this.#clientId) === members.lastIndexOf(this.#clientId)) {
@@ -32,7 +49,7 @@ export class DuplicateIdDetector {
       return
     }
     this.#sinceMs ??= timers.now()
-    if (this.#reported || timers.now() - this.#sinceMs < VALID_MS) return
+    if (this.#reported || timers.now() - this.#sinceMs < this.#validMs) return
     this.#reported = true
     const error = new ConfigError(
       `another live client has the same id ${this.#clientId} (seen in group ${group}): ${this.#consequence}; ` +

@@ -35,8 +35,8 @@ export interface SubscriptionData {
 /** How a member divides the queues. This package's broker compares it among the members of a group. */
 export interface Allocation {
   readonly strategy: string
-  /** A digest of the queues that the member knows, if its strategy divides those of all topics together. */
-  readonly queues?: string
+  /** A digest of the queues that the member divides. */
+  readonly queues: string
   /** The member leaves the group's retry queues to the one that the broker names. */
   readonly yieldsRetries: boolean
 }

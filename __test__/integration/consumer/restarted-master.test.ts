@@ -47,3 +47,45 @@ for (const orderly of [false, true]) {
     await Promise.all([a.shutdown(), restarted.shutdown()])
   })
 }
+
+it('a restart moves no queue of the other master, also if a member joins meanwhile', async t => {
+  await using nameServer = await NameServer.start({ port: 0 })
+  using directory = new TemporaryDirectory()
+  const namesrvAddr = nameServer.address
+  const startB = () => startServer({ nameServers: [namesrvAddr], dataDir: directory.path, config: { brokerName: 'b' } })
+  const a = await startServer({ nameServers: [namesrvAddr], config: { brokerName: 'a' } })
+  t.after(() => a.shutdown())
+  await using b = await startB()
+  await using admin = new Admin({ namesrvAddr })
+  await admin.start()
+  await until('both have registered', async () => (await admin.brokers.list()).length === 2)
+  await admin.topics.create('Orders', { readQueueNums: 2, writeQueueNums: 2 })
+  const namesOf = (queues: readonly MessageQueue[]): string =>
+    queues.flatMap(({ topic, brokerName, queueId }) => (topic === 'Orders' ? brokerName + queueId : [])).join()
+  const sharesOfFirst: string[] = []
+  async function join(instanceName: string): Promise<PushConsumer> {
+    const messageQueueListener = (topic: string, _: unknown, share: readonly MessageQueue[]): void => {
+      if (topic === 'Orders' && instanceName === 'm1') sharesOfFirst.push(namesOf(share))
+    }
+    const options = { namesrvAddr, consumerGroup: 'billing', instanceName, pollNameServerInterval: 100 }
+    const consumer = new PushConsumer({ ...options, messageQueueListener })
+    consumer.subscribe('Orders', '*', () => undefined)
+    await consumer.start()
+    return consumer
+  }
+  const has = (member: PushConsumer, names: string) =>
+    until(`its queues are "${names}"`, () => namesOf(member.assignedMessageQueues) === names)
+  await using first = await join('m1')
+  await using second = await join('m2')
+  await Promise.all([has(first, 'a0,a1'), has(second, 'b0,b1')])
+  sharesOfFirst.length = 0
+
+  await b.shutdown()
+  await until('the second has lost its queues', () => !second.assignedMessageQueues.some(isOnB))
+  await using third = await join('m3')
+  await using restarted = await startB()
+  await Promise.all([has(second, 'b0'), has(third, 'b1')])
+  assert.deepEqual(sharesOfFirst, [])
+  await Promise.all([first.shutdown(), second.shutdown(), third.shutdown()])
+  await Promise.all([a.shutdown(), restarted.shutdown()])
+})

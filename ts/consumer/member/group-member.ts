@@ -120,6 +120,8 @@ export class GroupMember {
   suspended = false
   /** Whether the shutdown has reached its final write of the offsets. */
   closed = false
+  /** Whether its first routes were looked up. A heartbeat with some of its queues would look like another view. */
+  #hasRoutes = false
   /** Whether the first heartbeats were sent; rebalancing starts after that. */
   #joined = false
   /** Set when it leaves its group during the shutdown, and only finishes its calls. */
@@ -199,7 +201,7 @@ export class GroupMember {
   }
 
   get #isInHeartbeats(): boolean {
-    return this.#withdrawal === undefined && this.popping?.isBehindProxy !== true
+    return this.#hasRoutes && this.#withdrawal === undefined && this.popping?.isBehindProxy !== true
   }
 
   /** What a queue that is assigned to this member, and not read yet, waits for. */
@@ -230,14 +232,16 @@ export class GroupMember {
   /** The interface that its client instance calls. */
   inner(): ConsumerInner {
     const { current } = this.subscriptions
+    const { view } = this.#rebalance
     return {
       consumerData: () => (this.#isInHeartbeats ? this.#consumerData() : undefined),
       subscribedTopics: () => [...current.keys(), ...this.assignment.committable.map(each => each.messageQueue.topic)],
       updateTopicRoute: (topic: string, route: TopicRouteData) => {
         this.#locks?.routesChanged()
         this.#claims?.renewLater()
-        if (current.has(topic) && this.#rebalance.updateTopicRoute(topic, route)) this.#queuesChanged(topic, route)
+        if (current.has(topic) && view.queues.update(topic, route)) this.#queuesChanged(topic, route)
       },
+      notified: address => view.notified(address),
       doRebalance: () => this.rebalance(),
       disconnected: address => {
         this.#locks?.disconnected(address)
@@ -277,6 +281,7 @@ export class GroupMember {
     const wanted = [...subscriptions, ...retries]
     for (const data of wanted) this.#setSubscription(data)
     await Promise.all(wanted.map(({ topic }) => this.#findTopic(topic)))
+    this.#hasRoutes = true
     await Promise.all(wanted.map(data => this.#checkFilter(data)))
     await this.#sendHeartbeat()
     // The first pop gives the group its offsets.
@@ -527,6 +532,7 @@ export class GroupMember {
   #superseded(mq: MessageQueue, generation: number | undefined): void {
     if (generation !== this.offsets.generations.get(mq.key)) return
     this.assignment.superseded(mq)
+    this.#rebalance.view.conform()
     this.instance.rebalanceImmediately()
   }
 
@@ -545,7 +551,7 @@ export class GroupMember {
       consumeType: this.consumeType,
       messageModel,
       consumeFromWhere,
-      subscriptionDataSet: [...this.subscriptions.current.values()],
+      subscriptionDataSet: this.subscriptions.inHeartbeats,
       unitMode,
       ...(sharesQueues && { allocation: this.#rebalance.allocation })
     }

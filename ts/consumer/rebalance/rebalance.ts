@@ -3,21 +3,22 @@ import type { Allocation } from '../../client/heartbeat.js'
 import { MessageModel } from '../../client/heartbeat.js'
 import type { MemberList } from '../../client/member-list.js'
 import { queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
-import { DuplicateIdDetector } from '../../client/duplicate-id-detector.js'
 import { mapPaced } from '../../client/paced.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { BrokerError, toError } from '../../errors.js'
+import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { compareMessageQueues, compareText } from '../../message/message-queue.js'
-import { ResponseCode } from '../../remoting/request-code.js'
-import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js'
-import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
+import type { BrokerData } from '../../route/topic-route-data.js'
+import { MASTER_ID } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
 import type { MemberConfig } from '../config/options.js'
 import type { Others } from '../queues/hand-over.js'
 import { MemoryLimit } from '../queues/memory-limit.js'
 import type { Thresholds } from '../queues/pull-size.js'
-import { ReturningMembers } from './returning-members.js'
+import { CommonView } from './common-view.js'
+import type { KnownQueues } from './known-queues.js'
+import { areSame } from './known-queues.js'
+import type { ListFor } from './members.js'
+import { Members, NO_LIST } from './members.js'
 import type { ShareOf } from './shares.js'
 import { Shares } from './shares.js'
 import { SubscriptionWatch } from './subscription-watch.js'
@@ -27,19 +28,12 @@ import { retryTopicOf } from '../../message/topics.js'
 
 const BYTES_PER_MIB = 1024 * 1024
 
-/** The group's member list from each broker queried in this round, by address. */
-type MembersByBroker = Map<string, Promise<MemberList>>
-
-/** The members according to a broker of this topic. */
-type ListFor = (topic: string) => Promise<MemberList>
-
-const NO_LIST: MemberList = { clientIds: [], agreement: undefined }
-
 /** Computes this member's share of the queues (`impl/consumer/RebalanceImpl.java`, `RebalancePushImpl.java`). */
 export class Rebalance {
   /** Per-queue limits; see `pullThresholdForTopic`. */
   readonly thresholds: Thresholds
   readonly memoryLimit: MemoryLimit
+  readonly view: CommonView
   /** Why the last round could not compute this member's share of a topic. */
   error: Error | undefined
   /** By the latest list of members. */
@@ -49,21 +43,15 @@ export class Rebalance {
   readonly #subscriptions: Subscriptions
   readonly #assignment: Assignment
   readonly #report: ErrorReporter
-  readonly #queues = new Map<string, readonly MessageQueue[]>()
+  readonly #queues: KnownQueues
+  readonly #members: Members
   readonly #shares: Shares
-  readonly #returning = new ReturningMembers()
   readonly #search: TopicSearch
-  readonly #duplicateIds: DuplicateIdDetector
   readonly #subscriptionWatch: SubscriptionWatch
-  /** The brokers that have refused the latest request for the members. */
-  readonly #refusedBy = new Set<string>()
-  /** The latest list as a broker has sent it. */
-  #lastList: MemberList | undefined
-  #lastMembers = ''
+  /** By topic, including reserved queues. */
+  readonly #lastShares = new Map<string, readonly MessageQueue[]>()
   /** Whether this round has renewed the subscriptions. One heartbeat carries those of all topics. */
   #hasRenewed = false
-  /** By the latest list from which no member was missing. */
-  #agreement: MemberList['agreement']
   #isClosed = false
 
   constructor(
@@ -84,7 +72,11 @@ export class Rebalance {
       topic => instance.updateTopicRoute(topic),
       report
     )
-    this.#duplicateIds = new DuplicateIdDetector(instance.clientId, 'both get the same queues', report)
+    this.view = new CommonView(instance, config.consumerGroup, subscriptions)
+    this.#queues = this.view.queues
+    this.#members = new Members(instance, config.consumerGroup, report, (address, list, hasChanged) =>
+      this.#listed(address, list, hasChanged)
+    )
     this.#subscriptionWatch = new SubscriptionWatch(
       instance,
       config.consumerGroup,
@@ -101,10 +93,10 @@ export class Rebalance {
 
   /** For the heartbeats. */
   get allocation(): Allocation {
-    return this.#shares.announced(() => this.#subscribedQueues())
+    return this.#shares.announced(this.#subscribedQueues())
   }
 
-  /** Whether {@link allocation} changes with the queues of the topics. */
+  /** Whether the brokers need {@link allocation} with the new queues before these can be divided. */
   get announcesQueues(): boolean {
     return this.#shares.spansTopics
   }
@@ -118,27 +110,14 @@ export class Rebalance {
     if (isRepeated) this.#report(error, `pulling ${mq.toString()}`)
   }
 
-  /** Records the queues of a topic; returns whether they changed. */
-  updateTopicRoute(topic: string, route: TopicRouteData): boolean {
-    const queues = subscribeQueues(topic, route).sort(compareMessageQueues)
-    const before = this.#queues.get(topic)
-    this.#queues.set(topic, queues)
-    return before === undefined || keysOf(before).join() !== keysOf(queues).join()
-  }
-
   /** Rebalances all topics; returns whether the assignment is complete. */
   async doRebalance(): Promise<boolean> {
     if (this.#isClosed) return true
     this.#search.begin()
     this.#hasRenewed = false
     const { current } = this.#subscriptions
-    const topics = [...current.keys()].filter(topic => this.#queues.has(topic))
-    const known: MembersByBroker = new Map()
-    const lists = new Map<string, Promise<MemberList>>()
-    const listFor = (topic: string): Promise<MemberList> => {
-      if (!lists.has(topic)) lists.set(topic, this.#members(topic, known))
-      return lists.get(topic)!
-    }
+    const topics = [...current.keys()].filter(topic => this.#queues.of(topic) !== undefined)
+    const listFor = this.#members.startRound()
     const shareOf = await this.#shareOf(topics, listFor)
     let failure: Error | undefined
     const settled = await mapPaced(topics, topic =>
@@ -150,34 +129,37 @@ export class Rebalance {
       })
     )
     this.error = failure
-    for (const topic of this.#queues.keys()) {
+    for (const topic of this.#queues.topics) {
       if (current.has(topic)) continue
       this.#assignment.assign(topic, [], 'none')
       this.#queues.delete(topic)
+      this.#lastShares.delete(topic)
     }
-    return !settled.includes(false) && !this.#returning.isWaiting
+    return !settled.includes(false) && !this.#members.isWaiting
   }
 
   /** The connection to a broker has closed. */
   disconnected(address: string): void {
-    this.#returning.distrustList(address)
+    this.#members.disconnected(address)
     this.#assignment.membersChanged()
   }
 
   /** Stops rebalancing, and the background checks. */
   close(): void {
     this.#isClosed = true
+    this.view.close()
+    this.#members.close()
     this.#search.stop()
     this.#subscriptionWatch.stop()
   }
 
   /** Each master that the group reads from creates the retry topic, and registers it in its own time. */
   #awaitsRoute(topic: string): boolean {
-    if (!this.#queues.has(topic)) return true
+    if (this.#queues.of(topic) === undefined) return true
     if (topic !== retryTopicOf(this.#config.consumerGroup)) return false
     const brokersOf = (name: string): readonly BrokerData[] => this.#instance.routes.get(name)?.brokerDatas ?? []
     const registered = new Set(brokersOf(topic).map(({ brokerName }) => brokerName))
-    return [...this.#queues.keys()]
+    return this.#queues.topics
       .flatMap(brokersOf)
       .some(({ brokerName, brokerAddrs }) => brokerAddrs.has(MASTER_ID) && !registered.has(brokerName))
   }
@@ -186,7 +168,7 @@ export class Rebalance {
   #subscribedQueues(): MessageQueue[] {
     const retryTopic = retryTopicOf(this.#config.consumerGroup)
     const topics = [...this.#subscriptions.current.keys()].filter(topic => topic !== retryTopic)
-    return topics.flatMap(topic => this.#queues.get(topic) ?? [])
+    return topics.flatMap(topic => this.#queues.of(topic)?.divided ?? [])
   }
 
   /** How this round divides the queues. */
@@ -200,74 +182,40 @@ export class Rebalance {
 
   async #rebalanceByTopic(topic: string, listFor: ListFor, shareOf: ShareOf): Promise<boolean> {
     if (this.#config.messageModel === MessageModel.BROADCASTING) {
-      const all = this.#queues.get(topic) ?? []
-      if (this.#assignment.assign(topic, all, 'none')) this.#messageQueueChanged(topic, all)
+      this.#assign(topic, this.#queues.of(topic)?.readable ?? [], 'none')
       return true
     }
     const list = await listFor(topic)
     if (list.clientIds.length === 0) return false
     const reader = topic === retryTopicOf(this.#config.consumerGroup) ? list.retryReader : undefined
-    const share = shareOf(this.#queues.get(topic) ?? [], reader === undefined ? list.clientIds : [reader])
+    const share = shareOf(this.#queues.of(topic)?.divided ?? [], reader === undefined ? list.clientIds : [reader])
     this.others = othersIn(list, this.#instance.clientId)
-    if (this.#assignment.assign(topic, share, this.others)) this.#messageQueueChanged(topic, share)
+    this.#assign(topic, share, this.others)
     return true
   }
 
-  /** `impl/factory/MQClientInstance.java#findConsumerIdList`: any broker of the topic knows all members. */
-  async #members(topic: string, known: MembersByBroker): Promise<MemberList> {
-    if (this.#brokerFor(topic) === undefined) await this.#instance.updateTopicRoute(topic)
-    const address = this.#brokerFor(topic)
-    if (address === undefined) return NO_LIST
-    let members = known.get(address)
-    if (members === undefined) known.set(address, (members = this.#membersAt(address)))
-    return members
+  #listed(address: string, list: MemberList, hasChanged: boolean): void {
+    if (hasChanged) this.#assignment.membersChanged(list.clientIds)
+    this.#subscriptionWatch.check(address, list.clientIds)
+    if (this.view.listed(address, list, hasChanged)) this.#hasRenewed = true
   }
 
-  /** Among masters of both kinds it is one of ours, so that all members learn the same about their agreement. */
-  #brokerFor(topic: string): string | undefined {
-    const { health, routes, features } = this.#instance
-    const healthy = health.preferred(routes.brokersOf(topic))
-    const comparing = healthy.filter(({ address }) => features.of(address)?.keepsClaims === true)
-    const brokers = comparing.length > 0 ? comparing : healthy
-    return brokers[Math.floor(Math.random() * brokers.length)]?.address
-  }
-
-  async #membersAt(address: string): Promise<MemberList> {
-    const { brokerApi, routes } = this.#instance
-    const { consumerGroup } = this.#config
-    // With several masters the next round may ask another one, and this one would stay silent while that one fails.
-    const request = { known: this.#lastList, notifiesOnce: routes.addresses(true).length === 1 }
-    let list: MemberList
-    try {
-      list = await brokerApi.getMembers(address, consumerGroup, this.#instance.waitOptions(), request)
-    } catch (error) {
-      // After a reconnect this request can overtake the heartbeat, and the broker then refuses it because the group has no member.
-      const isEmpty = error instanceof BrokerError && error.responseCode === ResponseCode.SYSTEM_ERROR
-      if (isEmpty) this.#instance.registerAgain(address)
-      if (!isEmpty || this.#refusedBy.has(address)) throw error
-      this.#refusedBy.add(address)
-      return NO_LIST
-    }
-    this.#lastList = list
-    this.#refusedBy.delete(address)
-    // A member that has left its group to finish its calls is absent on purpose.
-    if (this.#isClosed) return NO_LIST
-    const listed = list.clientIds.toSorted(compareText)
-    if (!listed.includes(this.#instance.clientId)) this.#instance.registerAgain(address)
-    this.#duplicateIds.check(consumerGroup, listed)
-    if (list.mayLackMembers === true) this.#returning.distrustList(address)
-    const clientIds = this.#returning.complete(address, listed).toSorted(compareText)
-    if (clientIds.join() !== this.#lastMembers) this.#assignment.membersChanged(clientIds)
-    this.#lastMembers = clientIds.join()
-    this.#subscriptionWatch.check(address, listed)
-    // The broker has compared only the members that it lists.
-    if (clientIds.length === listed.length) this.#agreement = list.agreement
-    const agreement = list.agreement && (this.#agreement ?? list.agreement)
-    return { clientIds, agreement, retryReader: list.retryReader }
+  /** A reserved queue is not read, so it leaves the assignment until its master returns. */
+  #assign(topic: string, share: readonly MessageQueue[], others: Others): void {
+    const readable = this.#queues.of(topic)?.readable ?? []
+    const keys = new Set(readable.map(({ key }) => key))
+    const assigned = share.filter(({ key }) => keys.has(key))
+    const isNewShare = !areSame(share, this.#lastShares.get(topic) ?? [])
+    this.#lastShares.set(topic, share)
+    if (!this.#assignment.assign(topic, assigned, others)) return
+    // Only for a new share, because the other members take a renewal for a sign of one.
+    if (isNewShare && !this.#hasRenewed) this.#subscriptions.renew()
+    this.#hasRenewed ||= isNewShare
+    this.#messageQueueChanged(topic, readable, assigned)
   }
 
   /** `RebalancePushImpl.java#messageQueueChanged` */
-  #messageQueueChanged(topic: string, share: readonly MessageQueue[]): void {
+  #messageQueueChanged(topic: string, readable: readonly MessageQueue[], share: readonly MessageQueue[]): void {
     const { pullThresholdForTopic, pullThresholdSizeForTopic, messageQueueListener, namespace } = this.#config
     const count = this.#assignment.size
     if (count > 0) {
@@ -276,12 +224,8 @@ export class Rebalance {
         this.thresholds.bytes = Math.floor((pullThresholdSizeForTopic * BYTES_PER_MIB) / count)
       }
     }
-    if (!this.#hasRenewed) this.#subscriptions.renew()
-    this.#hasRenewed = true
     if (messageQueueListener === undefined) return
-    const [all, assigned] = [this.#queues.get(topic) ?? [], share].map(queues =>
-      queues.map(mq => queueWithoutNamespace(namespace, mq))
-    )
+    const [all, assigned] = [readable, share].map(queues => queues.map(mq => queueWithoutNamespace(namespace, mq)))
     try {
       messageQueueListener(withoutNamespace(namespace, topic), all!, assigned!)
     } catch (error) {
@@ -293,8 +237,4 @@ export class Rebalance {
 function othersIn({ clientIds, agreement = 'nothing' }: MemberList, clientId: string): Others {
   if (clientIds.every(id => id === clientId)) return 'none'
   return agreement === 'nothing' ? 'unknown' : 'claiming'
-}
-
-function keysOf(queues: readonly MessageQueue[]): string[] {
-  return queues.map(mq => mq.key)
 }

@@ -11,6 +11,8 @@ export class ReturningMembers {
   /** Whether the last list was completed with members that may not return. */
   isWaiting = false
   #known: readonly string[] = []
+  /** The brokers whose list has been complete on their present connection. */
+  readonly #trusted = new Set<string>()
   /** The end of the grace period of each broker that was disconnected. It starts with the broker's first list. */
   readonly #graceEndsMs = new Map<string, number | undefined>()
 
@@ -19,7 +21,13 @@ export class ReturningMembers {
    * extended, so a dead member cannot stay forever.
    */
   distrustList(address: string): void {
+    this.#trusted.delete(address)
     if (!this.#graceEndsMs.has(address)) this.#graceEndsMs.set(address, undefined)
+  }
+
+  /** Whether a broker that is new, or has returned, lacks a known member. Java's can take half a minute to find it. */
+  mayLackMembers(address: string, listed: readonly string[]): boolean {
+    return !this.#trusted.has(address) && this.#known.some(member => !listed.includes(member))
   }
 
   /** A broker's list of members, and those that may still return to it. */
@@ -30,6 +38,7 @@ export class ReturningMembers {
     this.isWaiting = awaited.length > 0
     if (this.isWaiting) this.#graceEndsMs.set(address, endMs)
     else this.#graceEndsMs.delete(address)
+    if (!this.isWaiting) this.#trusted.add(address)
     return (this.#known = [...listed, ...awaited])
   }
 }

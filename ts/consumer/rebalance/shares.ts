@@ -27,12 +27,11 @@ export class Shares {
   }
 
   /** What the heartbeats tell our broker, which compares it among the members. */
-  announced(queuesOfAllTopics: () => readonly MessageQueue[]): Allocation {
+  announced(queuesOfAllTopics: readonly MessageQueue[]): Allocation {
     const strategy = String(this.#config.allocateMessageQueueStrategy.name)
     // Another strategy may have a reason for where it puts the retry queues.
     const yieldsRetries = this.spansTopics || strategy === allocateMessageQueueAveragely.name
-    if (!this.spansTopics) return { strategy, yieldsRetries }
-    const keys = queuesOfAllTopics().map(({ key }) => key)
+    const keys = queuesOfAllTopics.map(({ key }) => key)
     return { strategy, yieldsRetries, queues: createHash('sha256').update(keys.sort().join()).digest('base64') }
   }
 

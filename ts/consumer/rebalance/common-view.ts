@@ -1,0 +1,105 @@
+import type { ClientInstance } from '../../client/client-instance.js'
+import type { MemberList } from '../../client/member-list.js'
+import { mapPaced } from '../../client/paced.js'
+import { Rounds } from '../../client/rounds.js'
+import { retryTopicOf } from '../../message/topics.js'
+import type { Subscriptions } from '../subscription/subscriptions.js'
+import { KnownQueues } from './known-queues.js'
+
+/** The members have renewed their subscriptions this long after a change, by any clock that is nearly right. */
+const RENEWED_WITHIN_MS = 3_000
+
+/**
+ * Keeps a member's view of the queues equal to that of the others, although each looks up its routes in its own time.
+ * A member whose queues have changed has the broker notify the group. One that has a sign of another view looks up its
+ * routes, and gives up its reserved queues, which the other may not know of.
+ */
+export class CommonView {
+  readonly queues = new KnownQueues(topic => this.#queuesChanged(topic))
+  readonly #instance: ClientInstance
+  readonly #group: string
+  readonly #subscriptions: Subscriptions
+  readonly #lookups = new Rounds(() => this.#lookUpRoutes())
+  /** The brokers that have sent a notification since the last list. */
+  readonly #notifiedBy = new Set<string>()
+  /** Whether the routes are to be looked up as soon as the members stay the same. */
+  #isInDoubt = false
+  /** Whether the queues have changed since the last list. Undefined before the first. */
+  #hasNews: boolean | undefined
+  /** The time of day at which this member's list or queues have last changed. */
+  #changedAtMs = 0
+  #isClosed = false
+
+  constructor(instance: ClientInstance, group: string, subscriptions: Subscriptions) {
+    this.#instance = instance
+    this.#group = group
+    this.#subscriptions = subscriptions
+  }
+
+  notified(address: string): void {
+    this.#notifiedBy.add(address)
+  }
+
+  /**
+   * Takes the list by which the queues are about to be divided.
+   *
+   * @param haveMembersChanged whether it differs from the previous list
+   * @returns whether the subscriptions have been renewed
+   */
+  listed(address: string, { agreement, clientIds }: MemberList, haveMembersChanged: boolean): boolean {
+    const hasOthers = clientIds.some(id => id !== this.#instance.clientId)
+    const mayDiffer = hasOthers && agreement !== 'queues'
+    const isCompared = agreement !== undefined
+    // Every master notifies of the same change, so only the one that is asked counts.
+    const isSign = this.#notifiedBy.has(address) || haveMembersChanged
+    this.#notifiedBy.clear()
+    if (haveMembersChanged) this.#changedAtMs = Date.now()
+    this.#isInDoubt = mayDiffer && (this.#isInDoubt || isSign)
+    // While members come and go, each would look up all its routes for each of them. A round follows within a second.
+    if (this.#isInDoubt && !haveMembersChanged) this.conform()
+    if (mayDiffer && (isCompared || haveMembersChanged)) this.queues.giveUpReserved()
+    else if (mayDiffer && this.queues.hasReserved) void this.#lookForOtherDivision(address)
+    const hasNews = this.#hasNews === true
+    this.#hasNews = false
+    if (!hasNews) return false
+    // Our broker notifies the group when the digest of the queues in a heartbeat changes.
+    if (isCompared || !hasOthers) this.#subscriptions.renew()
+    else void this.#subscriptions.renewAndNotify(retryTopicOf(this.#group))
+    return true
+  }
+
+  /** Another member may divide other queues. */
+  conform(): void {
+    this.#isInDoubt = false
+    void this.#lookups.next()
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  #queuesChanged(topic: string): void {
+    this.#changedAtMs = Date.now()
+    // Every member polls for the retry topic by itself, and a group that starts would notify itself once for each.
+    if (this.#hasNews === false && topic !== retryTopicOf(this.#group)) this.#hasNews = true
+  }
+
+  async #lookUpRoutes(): Promise<void> {
+    if (this.#isClosed) return
+    await mapPaced(this.queues.topics, topic => this.#instance.refreshRouteIfUsed(topic))
+    // Only now, because the other member may have given up a master that this one had not missed yet.
+    if (this.queues.giveUpReserved()) this.#instance.rebalanceImmediately()
+  }
+
+  /**
+   * Java's members and those of our earlier releases reserve no queues, and Apache's broker does not say whether the
+   * group has one. But such a member renews its subscriptions when its share changes.
+   */
+  async #lookForOtherDivision(address: string): Promise<void> {
+    const instance = this.#instance
+    const request = instance.brokerApi.getGroupSubscriptions(address, this.#group, instance.waitOptions())
+    // Without a response the queues stay reserved, which ends by itself.
+    const { latestVersion } = await request.catch(() => ({ latestVersion: 0 }))
+    if (latestVersion > this.#changedAtMs + RENEWED_WITHIN_MS) this.conform()
+  }
+}
