@@ -551,7 +551,7 @@ export class GroupMember {
       consumeType: this.consumeType,
       messageModel,
       consumeFromWhere,
-      subscriptionDataSet: this.subscriptions.inHeartbeats,
+      subscriptionDataSet: [...this.subscriptions.current.values()],
       unitMode,
       ...(sharesQueues && { allocation: this.#rebalance.allocation })
     }

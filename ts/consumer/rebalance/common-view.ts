@@ -1,4 +1,5 @@
 import type { ClientInstance } from '../../client/client-instance.js'
+import { encodeHeartbeat } from '../../client/heartbeat.js'
 import type { MemberList } from '../../client/member-list.js'
 import { mapPaced } from '../../client/paced.js'
 import { Rounds } from '../../client/rounds.js'
@@ -64,7 +65,7 @@ export class CommonView {
     if (!hasNews) return false
     // Our broker notifies the group when the digest of the queues in a heartbeat changes.
     if (isCompared || !hasOthers) this.#subscriptions.renew()
-    else void this.#subscriptions.renewAndNotify(retryTopicOf(this.#group))
+    else for (const master of this.#instance.routes.addresses(true)) void this.#renewAndNotify(master)
     return true
   }
 
@@ -88,7 +89,25 @@ export class CommonView {
     if (this.#isClosed) return
     await mapPaced(this.queues.topics, topic => this.#instance.refreshRouteIfUsed(topic))
     // Only now, because the other member may have given up a master that this one had not missed yet.
-    if (this.queues.giveUpReserved()) this.#instance.rebalanceImmediately()
+    const hadReserved = this.queues.giveUpReserved()
+    // That member takes its queues half a second after the notification, so no heartbeat to a new master is awaited.
+    if (hadReserved || this.#hasNews === true) this.#instance.rebalanceImmediately()
+  }
+
+  /**
+   * Apache's broker notifies a group of no new version, but of a topic that comes or goes
+   * (`ConsumerGroupInfo.java#updateSubscription`). So one heartbeat leaves out the retry topic, as those of Java's pull
+   * consumers always do. It is no part of a round of heartbeats, in which it could wait for another master.
+   */
+  async #renewAndNotify(address: string): Promise<void> {
+    const instance = this.#instance
+    const data = instance.selectConsumer(this.#group)?.consumerData()
+    if (data === undefined) return
+    const subscriptionDataSet = data.subscriptionDataSet.filter(({ topic }) => topic !== retryTopicOf(this.#group))
+    const body = encodeHeartbeat(instance.clientId, [], [{ ...data, subscriptionDataSet }])
+    // The renewal's heartbeat reports a master that fails.
+    await instance.brokerApi.heartbeat(address, body, instance.waitOptions()).catch(() => undefined)
+    if (!this.#isClosed) this.#subscriptions.renew()
   }
 
   /**

@@ -10,21 +10,15 @@ export interface FilterChange {
 
 /** A member's subscriptions by topic, and the versions that its brokers have received. */
 export class Subscriptions {
+  /** The subscriptions that heartbeats carry. */
   readonly current = new Map<string, SubscriptionData>()
   /** Oldest first. */
   readonly changes = new Set<FilterChange>()
   readonly #instance: ClientInstance
   #announced: ReadonlyMap<string, SubscriptionData> = new Map()
-  /** The topics that heartbeats leave out for a moment, once for each caller. */
-  readonly #omitted: string[] = []
 
   constructor(instance: ClientInstance) {
     this.#instance = instance
-  }
-
-  /** The subscriptions that heartbeats carry. */
-  get inHeartbeats(): SubscriptionData[] {
-    return [...this.current.values()].filter(({ topic }) => !this.#omitted.includes(topic))
   }
 
   /** The subscriptions that brokers may have: the current ones, and those last announced. */
@@ -70,17 +64,5 @@ export class Subscriptions {
     const subVersion = Date.now()
     for (const [topic, subscription] of this.current) this.current.set(topic, { ...subscription, subVersion })
     void this.announce()
-  }
-
-  /**
-   * Like {@link renew}, and Apache's broker notifies the group. It does that for no new version, but for a topic that
-   * comes or goes (`ConsumerGroupInfo.java#updateSubscription`). So one heartbeat leaves out the retry topic, as those
-   * of Java's pull consumers always do. A pull of that topic that is refused meanwhile is repeated.
-   */
-  async renewAndNotify(retryTopic: string): Promise<void> {
-    this.#omitted.push(retryTopic)
-    await this.#instance.sendHeartbeatToAllBrokers()
-    this.#omitted.pop()
-    this.renew()
   }
 }

@@ -3,7 +3,7 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
-import type { FakeAnswer } from '../../../support/fakes/fake-remoting.js'
+import type { FakeAnswer, FakeRequest } from '../../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 
@@ -159,6 +159,18 @@ describe('a topic that has grown', () => {
     await member.finds({ a: 4, b: 4 })
     await member.pass(1_000)
     assert.deepEqual(member.topicsOfHeartbeats(before), ['T', 'T %RETRY%cg'])
+  })
+
+  it('is divided and announced although its new master is slow to accept a heartbeat', async t => {
+    await using member = await Member.start(t)
+    const isSlow = ({ address }: FakeRequest): boolean => address === 'c:10911'
+    const never = new Promise<FakeAnswer>(() => undefined)
+    member.remoting.answers.set(RequestCode.HEART_BEAT, request => (isSlow(request) ? never : {}))
+    const before = member.count(RequestCode.HEART_BEAT)
+    member.route({ a: 1, b: 1, c: 1 })
+    await member.notified()
+    assert.equal(await member.pass(500), 'a0')
+    assert.ok(member.topicsOfHeartbeats(before).includes('T'))
   })
 
   for (const agreement of [undefined, 'nothing', 'strategy']) {
