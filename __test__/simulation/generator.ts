@@ -93,7 +93,7 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
     if (!kinds.some(name => name in FAILOVER_STEPS && name !== 'bringBack')) kinds.push('outage')
     kinds.push('send', ...favor)
     const apache = this.mode === 'masters' ? APACHE.generate(random, undefined).value : undefined
-    const excluded = apache === undefined ? [...without, 'busyMaster'] : without
+    const excluded = apache === undefined ? [...without, 'busyMaster', 'swallowSends'] : without
     const chosen = steps.filter(([name]) => kinds.includes(name) && !excluded.includes(name))
     const taken = chosen.slice(0, length)
     if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0] = { ...setup.groups[0]!, kind: 'orderly' }

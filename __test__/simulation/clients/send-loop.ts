@@ -1,5 +1,5 @@
 import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises'
-import { type MessageQueue, type RocketMQError, WriteError } from '../../../ts/index.js'
+import { type MessageQueue, type Producer, type RocketMQError, WriteError } from '../../../ts/index.js'
 import type { SentMessage } from '../model/message.js'
 import { type Outcome, SENDS, track } from '../steps/sends.js'
 import type { World } from '../world.js'
@@ -9,7 +9,7 @@ import { SERVICE_TOPIC } from './service.js'
 const COMMON_WAYS = ['plain', 'callback', 'sendBatch', 'stream'] as const
 export const KEYED_WAYS = [...COMMON_WAYS, 'oneway'] as const
 export const UNKEYED_WAYS = [...COMMON_WAYS, 'transaction'] as const
-type Way = (typeof KEYED_WAYS | typeof UNKEYED_WAYS)[number]
+export type Way = (typeof KEYED_WAYS | typeof UNKEYED_WAYS)[number]
 
 const PAUSE_MS = 200
 /** Just below the default timeout, for which a send waits at a master that hangs. */
@@ -34,8 +34,9 @@ export class SendLoop {
 
   constructor(
     private readonly world: World,
-    private readonly way: Way,
-    readonly key?: { readonly name: string; readonly queue: MessageQueue }
+    readonly way: Way,
+    readonly key?: { readonly name: string; readonly queue: MessageQueue },
+    private readonly producer: Producer = world.service.producer
   ) {
     this.#ended = this.#run().catch((error: unknown) => world.wait.fail(error))
   }
@@ -120,7 +121,8 @@ export class SendLoop {
   }
 
   #send(messages: SentMessage[], oneway: readonly SentMessage[]): Promise<Outcome>[] {
-    const { producer, transactional } = this.world.service
+    const { producer } = this
+    const { transactional } = this.world.service
     if (this.way === 'oneway') {
       return messages.flatMap(each =>
         SENDS[oneway.includes(each) ? 'oneway' : 'plain'](producer, [withoutPriority(each)])

@@ -1,6 +1,7 @@
 /** The rules of several plain masters: a sick server holds up only what must go to it, and reorders no key. */
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { SendLoop } from '../clients/send-loop.js'
+import type { QueueEvent } from '../clients/service-group.js'
 import { SERVICE_TOPIC } from '../clients/service.js'
 import type { SentMessage } from '../model/message.js'
 import { type Topic, isSameQueue } from '../model/topic.js'
@@ -27,12 +28,32 @@ const RECEIVE_MS = 15_000
 export function serviceReceives({ masters, service, wait }: World, messages: readonly SentMessage[]): Promise<void> {
   const began = performance.now()
   return wait.until('delivered', 0, () => {
-    const missing = messages.find(({ id }) => !service.received.has(id))
+    const missing = messages.find(({ id }) => !service.group.received.has(id))
     if (missing === undefined) return ''
     const isLate = performance.now() - began > RECEIVE_MS && !masters.stoodStillSince(began)
     if (isLate) throw new Violation('isolated', `the service still lacks ${missing}`)
     return `the service lacks ${missing}`
   })
+}
+
+/** Waits until the service's members have divided the readable queues. */
+export function queuesAreDivided({ cluster, model, service, wait }: World): Promise<void> {
+  const { readQueueNums } = model.confirmed.get(`topic ${SERVICE_TOPIC}`) as { readQueueNums: number }
+  return wait.until('divided', 0, () => service.group.problemOfDivision(readQueueNums * cluster.brokers.length))
+}
+
+/** @param sinceMs load that has stopped a process since then looks like trouble of every master */
+export function checkUndisturbed({ masters, trace }: World, events: readonly QueueEvent[], sinceMs: number): void {
+  if (events.length === 0) return
+  const text = events.map(event => event.text).join(', ')
+  if (!masters.stoodStillSince(sinceMs)) throw new Violation('undisturbed', text)
+  trace.count('disturbance excused', text)
+}
+
+/** For messages that were sent to a master when it had long been silent. */
+export function checkHeldInClient(messages: readonly SentMessage[]): void {
+  const written = messages.find(({ failure, isReportedUnstored }) => failure !== undefined && !isReportedUnstored)
+  if (written !== undefined) throw new Violation('held', `${written}: ${written.failure}`)
 }
 
 /** Needs an audit just before. */

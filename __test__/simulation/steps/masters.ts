@@ -1,123 +1,30 @@
 /** The steps of the mode `masters`. Each is one fault from its beginning to its end, while a service keeps sending. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { MAX_ABSENCE_MS } from '../../../ts/route/topic-route-data.js'
-import { queueOfOrderingKey } from '../../../ts/route/ordering-key.js'
-import { KEYED_WAYS, SendLoop, UNKEYED_WAYS } from '../clients/send-loop.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { SERVICE_TOPIC } from '../clients/service.js'
-import { dueMessagesAreStored } from '../oracle/convergence.js'
-import { checkStoredInOrder } from '../oracle/links.js'
-import { type Allowance, checkKeysStayed, routesAreWhole, sendsFlow, serviceReceives } from '../oracle/masters.js'
+import { routesAreWhole } from '../oracle/masters.js'
+import type { Link } from '../system/link.js'
 import type { Machine } from '../system/machine.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
+import { type Fault, FaultRun } from './fault-run.js'
 import { startBroker, stopBroker } from './recovery.js'
 import { TOPIC_STEPS } from './topics.js'
 
-/** Enough for sends without a key to get to every master, unless they avoid one. */
-const ROUNDS_IN_FAULT = 6
-/** Each lasts nearly a timeout if the master hangs, and finding its silence may take two of those. */
-const SETBACKS_UNTIL_AVOIDED = 3
-/** Refusals are quick, so these are a few seconds, far less than the 30 between two periodic lookups. */
-const SETBACKS_UNTIL_REFRESHED = 25
-const MIN_ABSENCE_MS = 4500
-
-interface Fault {
-  /** The master that serves nobody meanwhile. */
-  readonly away?: Machine
-  /** The name of a master that refuses a part of its sends, so that those may take long. */
-  readonly busy?: string
-  /** An operator changes the writable queues, which moves keys by design. */
-  readonly movesKeys?: boolean
-  begin(): Promise<unknown> | void
-  end?(): Promise<unknown> | void
-}
-
-function allowanceOf({ away, busy, movesKeys }: Fault): Allowance {
-  const sick = away?.name ?? busy
-  return ({ key }) => {
-    if (key === undefined) return sick === undefined ? 0 : SETBACKS_UNTIL_AVOIDED
-    if (key.queue.brokerName === sick) return Infinity
-    return movesKeys ? SETBACKS_UNTIL_REFRESHED : 0
-  }
-}
-
-/** For each way to send, one loop without a key, and one with a new key of each master. */
-async function startLoops(world: World): Promise<SendLoop[]> {
-  const { cluster, model, service, wait } = world
-  const queues = await wait.retry('a lookup', async () => {
-    const found = await service.producer.fetchPublishMessageQueues(SERVICE_TOPIC)
-    if (cluster.brokers.every(name => found.some(({ brokerName }) => brokerName === name))) return found
-    throw new Error('the route lacks a master')
-  })
-  const keyOf = (broker: string) => {
-    for (;;) {
-      const name = `key-${model.next()}`
-      const queue = queueOfOrderingKey(queues, name)
-      if (queue.brokerName === broker) return { name, queue }
-    }
-  }
-  return [
-    ...UNKEYED_WAYS.map(way => new SendLoop(world, way)),
-    ...KEYED_WAYS.flatMap(way => cluster.brokers.map(broker => new SendLoop(world, way, keyOf(broker))))
-  ]
-}
-
-/** @returns the milliseconds from the beginning of the fault until all sends flow again */
-async function sendThrough(world: World, loops: readonly SendLoop[], fault: Fault): Promise<number> {
-  const allowed = allowanceOf(fault)
-  const away = fault.away?.name
-  const free = loops.filter(({ key }) => key === undefined || key.queue.brokerName !== away)
-  // The first sends open connections and create files, which says nothing about the fault.
-  await sendsFlow(world, loops, 1, () => Infinity)
-  for (const { setbacks } of loops) setbacks.length = 0
-  const began = performance.now()
-  world.trace.log('the fault begins')
-  await fault.begin()
-  await sendsFlow(world, free, ROUNDS_IN_FAULT, allowed)
-  if (away !== undefined) {
-    // The absence outlasts a timeout, so that some sends fail.
-    await sleep(Math.max(0, began + MIN_ABSENCE_MS - performance.now()))
-    const sent = free.flatMap(({ messages }) => messages)
-    const readable = sent.filter(({ position }) => position !== undefined && position.brokerName !== away)
-    await serviceReceives(world, readable)
-  }
-  world.trace.log('the fault ends')
-  await fault.end?.()
-  await routesAreWhole(world)
-  await sendsFlow(world, loops, 2, allowed)
-  return performance.now() - began
-}
-
-async function runFault(world: World, fault: Fault): Promise<void> {
-  const { model, service, trace, wait } = world
-  const loops = await startLoops(world)
-  const stop = () => Promise.all(loops.map(loop => loop.stop()))
-  // A run that has failed does not wait for the sends in flight.
-  const faultMs = await sendThrough(world, loops, fault).finally(() => void stop())
-  const wasAwayTooLong = fault.away !== undefined && faultMs > MAX_ABSENCE_MS
-  await wait.during('a send', stop())
-
-  await dueMessagesAreStored(world)
-  const topic = model.topics.get(SERVICE_TOPIC)!
-  const keyed = loops.flatMap(({ key, messages }) => (key === undefined ? [] : messages))
-  checkStoredInOrder(topic, keyed)
-  if (wasAwayTooLong) trace.count('keys excused', `${fault.away} was away too long`)
-  // Clients learn of added queues only by their periodic lookup, which would move the keys of a later step.
-  if (fault.movesKeys || wasAwayTooLong) return service.stop()
-  checkKeysStayed(topic, loops)
-  await serviceReceives(world, topic.messages)
-}
-
-const ARGS = fc.record({ index: INDEX, clients: fc.constantFrom('same', 'same', 'new', 'polling') })
+const ARGS = fc.record({
+  index: INDEX,
+  clients: fc.constantFrom('same', 'same', 'new', 'polling'),
+  absence: fc.constantFrom('short', 'short', 'short', 'short', 'medium', 'long'),
+  newcomer: fc.constantFrom('nobody', 'producer', 'group')
+})
 
 function faultStep(weight: number, faultOf: (world: World, index: number) => Fault) {
-  return step(weight, ARGS, async (world, { index, clients }) => {
+  return step(weight, ARGS, async (world, { index, clients, ...circumstances }) => {
     const { service } = world
     await routesAreWhole(world)
     if (clients !== 'same') await service.stop()
     if (!service.isRunning) await service.start(clients === 'polling')
-    await runFault(world, faultOf(world, index))
+    await new FaultRun(world, faultOf(world, index), circumstances).run()
   })
 }
 
@@ -142,13 +49,39 @@ export const MASTERS_STEPS = {
   }),
 
   /** It stays in the routes, as a frozen process does for two minutes. */
-  hangMaster: faultStep(3, ({ cluster }, index) => {
+  hangMaster: faultStep(3, ({ cluster, masters }, index) => {
     const away = pick(cluster.machines, index)!
-    return { away, begin: () => away.link.hang(true), end: () => away.link.hang(false) }
+    const front = masters.apacheFronts.find(({ name }) => name === away.name)
+    function end(): void {
+      // Apache's broker goes on like that for two minutes, which is the rest of a run.
+      if (front !== undefined) front.listsGhosts = true
+      away.link.hang(false)
+    }
+    return { away, begin: () => away.link.hang(true), end }
+  }),
+
+  swallowSends: faultStep(2, ({ masters }, index) => {
+    const front = pick(masters.apacheFronts, index)!
+    const swallow = (swallows: boolean) => () => void (front.swallowsSends = swallows)
+    return { deaf: front.name, begin: swallow(true), end: swallow(false) }
+  }),
+
+  /** Both name servers lack a master that works, as after their restart until Apache's broker registers again. */
+  unlistMaster: faultStep(2, ({ admin, cluster, remoting, wait }, index) => {
+    const { name: brokerName, link } = pick(cluster.machines, index)!
+    const extFields = { brokerName, brokerAddr: link.address, clusterName: 'DefaultCluster', brokerId: '0' }
+    const unregister = ({ address }: Link) =>
+      remoting.invoke(address, { code: RequestCode.UNREGISTER_BROKER, extFields }, { timeoutMs: 10_000 })
+    return {
+      begin: () => wait.during('unregistering', Promise.all(cluster.nameServers.map(unregister))),
+      // A change of its settings makes it register.
+      end: () => wait.retry('a change', () => admin.brokers.updateConfig(link.address, { brokerPermission: '6' }))
+    }
   }),
 
   /** At a moment when the master has stored a message, and its producer does not know that. */
   resetConnections: faultStep(2, ({ cluster, wait }, index) => ({
+    reset: pick(cluster.machines, index)!.name,
     async begin() {
       const { link } = pick(cluster.machines, index)!
       await wait.during('the next send', link.holdSendResponses())

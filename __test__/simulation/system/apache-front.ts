@@ -46,6 +46,10 @@ const V4_8_0 = 373
 export class ApacheFront {
   /** While it is true, some sends are refused, and so are all large lists and some small ones. */
   isBusy = false
+  /** While it is true, sends get no response and are not stored, as while the slave of a `SYNC_MASTER` hangs. */
+  swallowsSends = false
+  /** While it is true, the first member is listed three times, as after a hang in which it opened new connections. */
+  listsGhosts = false
   #draws = 0
 
   /** @param isOld whether it is like 4.8.0 with DLedger, which acknowledges lists that it never delivers */
@@ -60,9 +64,10 @@ export class ApacheFront {
     const [toBroker, toClient] = [up.onBytes, down.onBytes]
     // The simulation's admin sends no message and no heartbeat, and has to go on creating topics with attributes.
     let isOfClient = false
-    down.onBytes = frameReader((frame, bytes) => {
+    down.onBytes = frameReader((original, bytes) => {
+      const frame = this.listsGhosts ? withGhosts(original) : original
       if (this.isOld && isOfClient) return toClient(encodeWithout({ ...frame, version: V4_8_0 }, FEATURE_FIELDS))
-      toClient(hasAny(frame, FEATURE_FIELDS) ? encodeWithout(frame, FEATURE_FIELDS) : bytes)
+      toClient(frame !== original || hasAny(frame, FEATURE_FIELDS) ? encodeWithout(frame, FEATURE_FIELDS) : bytes)
     })
     up.onBytes = frameReader((frame, bytes) => {
       // Apache's broker drops this greeting. Ours may agree in it to compression, which would hide the frames.
@@ -76,6 +81,7 @@ export class ApacheFront {
   }
 
   #serve(send: NativeFrame, toBroker: (bytes: Buffer) => void, toClient: (bytes: Buffer) => void): void {
+    if (this.swallowsSends) return this.trace.count('send swallowed', `by ${this.name}`)
     if (this.isOld && send.code === RequestCode.SEND_BATCH_MESSAGE) return toClient(acknowledgementOf(send))
     const refusal = this.#refusalOf(send)
     if (refusal === undefined) {
@@ -112,6 +118,13 @@ export class ApacheFront {
 function acknowledgementOf(send: NativeFrame): Buffer {
   const extFields = { msgId: '7F00000100002A9F0000000000000000', queueId: send.extFields['e']!, queueOffset: '0' }
   return encodeFrame({ ...send, code: 0, flag: RESPONSE_FLAG, extFields, body: Buffer.alloc(0) })
+}
+
+function withGhosts(frame: NativeFrame): NativeFrame {
+  if (!frame.body.includes('consumerIdList')) return frame
+  const ids = (JSON.parse(frame.body.toString()) as { consumerIdList: string[] }).consumerIdList.sort()
+  const ghosts = ids.slice(0, 1).flatMap(id => [id, id])
+  return { ...frame, body: Buffer.from(JSON.stringify({ consumerIdList: [...ghosts, ...ids] })) }
 }
 
 function hasAny({ extFields }: NativeFrame, names: readonly string[]): boolean {
