@@ -4,9 +4,16 @@ import type { MemberList } from '../../client/member-list.js'
 import { mapPaced } from '../../client/paced.js'
 import { Rounds } from '../../client/rounds.js'
 import { retryTopicOf } from '../../message/topics.js'
+import { timers } from '../../timers.js'
 import type { Subscriptions } from '../subscription/subscriptions.js'
 import { KnownQueues } from './known-queues.js'
 
+/** The notification of a change of the members can arrive this much later than a list that shows it. */
+const LATE_NOTIFICATION_MS = 500
+/** How many members look up their routes after the members have changed. One that finds a change tells the others. */
+const SCOUTS = 3
+/** A member that has joined this shortly before a master was missed may never have seen that master. */
+const RECENT_JOIN_MS = 5_000
 /** The members have renewed their subscriptions this long after a change, by any clock that is nearly right. */
 const RENEWED_WITHIN_MS = 3_000
 
@@ -27,6 +34,7 @@ export class CommonView {
   #isInDoubt = false
   /** Whether the queues have changed since the last list. Undefined before the first. */
   #hasNews: boolean | undefined
+  #membersChangedAtMs = -Infinity
   /** The time of day at which this member's list or queues have last changed. */
   #changedAtMs = 0
   #isClosed = false
@@ -52,13 +60,15 @@ export class CommonView {
     const mayDiffer = hasOthers && agreement !== 'queues'
     const isCompared = agreement !== undefined
     // Every master notifies of the same change, so only the one that is asked counts.
-    const isSign = this.#notifiedBy.has(address) || haveMembersChanged
+    const isNotified = this.#notifiedBy.has(address) || haveMembersChanged
     this.#notifiedBy.clear()
-    if (haveMembersChanged) this.#changedAtMs = Date.now()
+    if (haveMembersChanged) [this.#membersChangedAtMs, this.#changedAtMs] = [timers.now(), Date.now()]
+    const calmMs = timers.now() - this.#membersChangedAtMs
+    const isSign = isNotified && (calmMs >= LATE_NOTIFICATION_MS || this.#isScout(clientIds))
     this.#isInDoubt = mayDiffer && (this.#isInDoubt || isSign)
-    // While members come and go, each would look up all its routes for each of them. A round follows within a second.
+    // While members come and go, the lookups would be repeated for each of them. A round follows within a second.
     if (this.#isInDoubt && !haveMembersChanged) this.conform()
-    if (mayDiffer && (isCompared || haveMembersChanged)) this.queues.giveUpReserved()
+    if (mayDiffer && (isCompared || calmMs < RECENT_JOIN_MS)) this.queues.giveUpReserved()
     else if (mayDiffer && this.queues.hasReserved) void this.#lookForOtherDivision(address)
     const hasNews = this.#hasNews === true
     this.#hasNews = false
@@ -77,6 +87,12 @@ export class CommonView {
 
   close(): void {
     this.#isClosed = true
+  }
+
+  /** A master that does not respond may have left the routes, which changes no queues and is told to nobody. */
+  #isScout(clientIds: readonly string[]): boolean {
+    const { clientId, health } = this.#instance
+    return clientIds.slice(0, SCOUTS).includes(clientId) || !health.areAllHealthy
   }
 
   #queuesChanged(topic: string): void {

@@ -48,7 +48,7 @@ class Member {
     member.agreement = agreement
     member.route(brokers)
     await member.consumer.start()
-    await member.pass(5_000)
+    await member.pass(6_000)
     return member
   }
 
@@ -191,6 +191,19 @@ describe('a topic that has grown', () => {
     assert.equal(await member.pass(2_000), 'a0 a1 a2')
   })
 
+  it('is looked for by only the first three after a change of the members, and by all after a notification', async t => {
+    await using member = await Member.start(t)
+    const lookups = (): number => member.count(RequestCode.GET_ROUTEINFO_BY_TOPIC)
+    const before = lookups()
+    member.others.set(A, ['!1', '!2', '!3'])
+    await member.notified()
+    await member.pass(5_000)
+    assert.equal(lookups(), before)
+    await member.notified()
+    await member.pass(250)
+    assert.ok(lookups() > before)
+  })
+
   it('is not looked for while the broker says that all members have the same queues', async t => {
     await using member = await Member.start(t, 'queues')
     const before = member.count(RequestCode.GET_ROUTEINFO_BY_TOPIC)
@@ -220,6 +233,15 @@ describe('the queues of a master that is away', () => {
       assert.equal(await member.pass(2_000), 'a0')
     })
   }
+
+  it('are not reserved if a member has joined just before, because it may not know the master', async t => {
+    await using member = await Member.start(t)
+    member.others.set(A, ['y'])
+    await member.notified()
+    await member.pass(3_000)
+    await member.finds({ a: 2 })
+    assert.equal(await member.pass(1_000), 'a0')
+  })
 
   it('leave and return without a renewal, which the others would take for another division', async t => {
     await using member = await Member.start(t, undefined, { a: 1, b: 3 })
