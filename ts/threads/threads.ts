@@ -16,6 +16,7 @@ import type { MessageExt } from '../message/message-ext.js'
 import { hasDefinedValue } from '../message/typed-topic.js'
 import type { OptionsInput } from '../options.js'
 import { int, optionalStr, readOptions } from '../options.js'
+import { timers } from '../timers.js'
 import { lostClassOf } from './clone-damage.js'
 import type { LoadFailure, Outcome, Task } from './protocol.js'
 import { decodeError } from './protocol.js'
@@ -95,6 +96,7 @@ export function threadHandler(
     const task = taskOf(message)
     const turn = turns.take(message)
     if (turn !== undefined) await (timeoutSignal === null ? turn : offTheClock(timeoutSignal, turn))
+    const startedMs = timers.now()
     const outcome = await piscina
       .run(task, { signal: timeoutSignal })
       .catch((error: unknown) => {
@@ -103,7 +105,7 @@ export function threadHandler(
         const loadError = (error as Partial<LoadFailure> | undefined)?.loadError
         throw loadError === undefined ? error : decodeError(loadError)
       })
-      .finally(() => turns.release())
+      .finally(() => turns.release(message, startedMs))
     if ('error' in outcome) throw decodeError(outcome.error)
     return outcome.result
   }

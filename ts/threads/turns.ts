@@ -2,6 +2,7 @@ import type { CallGate } from '../consumer/listener/call-gate.js'
 import type { Lane } from '../consumer/queues/rotation.js'
 import { Rotation } from '../consumer/queues/rotation.js'
 import type { MessageExt } from '../message/message-ext.js'
+import { timers } from '../timers.js'
 
 interface Waiter {
   readonly brokerName: string
@@ -14,7 +15,7 @@ interface Waiter {
 export class Turns {
   #free: number
   readonly #gate: CallGate | undefined
-  readonly #waiting = new Rotation<Waiter>()
+  readonly #waiting: Rotation<Waiter>
 
   /**
    * @param shutdown rejects the calls that wait, so that their messages return to the broker
@@ -23,24 +24,36 @@ export class Turns {
   constructor(threads: number, shutdown: AbortSignal, gate: CallGate | undefined) {
     this.#free = threads
     this.#gate = gate
+    this.#waiting = new Rotation(threads)
     shutdown.addEventListener('abort', () => this.#waiting.clear().forEach(each => each.reject(shutdown.reason)))
     gate?.watch(() => this.#admit(), shutdown)
   }
 
   /** Takes a turn for a message. Returns a promise if the caller has to wait for it. */
   take({ topic, brokerName }: MessageExt): Promise<void> | undefined {
+    const lane = this.#laneOf(topic)
     if (this.#free === 0) {
-      // The consumer has already chosen among a topic's queues, with POP by their priority.
-      const lane = this.#waiting.laneOf({ topic, key: topic })
       return new Promise((resolve, reject) => this.#waiting.push({ brokerName, lane, resolve, reject }))
     }
-    this.#free--
+    this.#begin(lane)
     return undefined
   }
 
-  release(): void {
+  /** @param startedMs when the turn began, in `timers.now()` */
+  release({ topic }: MessageExt, startedMs: number): void {
     this.#free++
+    this.#waiting.callEnded(this.#laneOf(topic), startedMs, timers.now())
     this.#admit()
+  }
+
+  /** The consumer has already chosen among a topic's queues, with POP by their priority. */
+  #laneOf(topic: string): Lane {
+    return this.#waiting.laneOf({ topic, key: topic })
+  }
+
+  #begin(lane: Lane): void {
+    this.#free--
+    this.#waiting.callBegan(lane)
   }
 
   #admit(): void {
@@ -51,7 +64,7 @@ export class Turns {
         heldBack.push(waiter)
         continue
       }
-      this.#free--
+      this.#begin(waiter.lane)
       waiter.resolve()
     }
     if (heldBack.length > 0) this.#waiting.putBack(heldBack)

@@ -163,7 +163,7 @@ export class ConsumeConcurrentlyService
     const error = new ConsumeTimeoutError(worker.messages, heldMs, timeoutMs)
     this.reportCall(worker, error)
     this.#settle(worker, 0, timeoutDelayLevel, error)
-    worker.replaced = true
+    worker.replace()
     this.#overdue.add(worker)
     this.after(ABORT_GRACE_MS, () => this.#reportIfRunning(worker))
     const replacement = new ListenerWorker(this, listener)

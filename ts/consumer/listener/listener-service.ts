@@ -17,6 +17,7 @@ import { isOwnAbort, timeoutOf } from './call-signals.js'
 import { registerConsumer } from './consumer-lookup.js'
 import { RateLimiter } from './rate-limiter.js'
 import type { StatusOf } from './results.js'
+import type { Lane, Load } from '../queues/rotation.js'
 import { Rotation } from '../queues/rotation.js'
 import type { Source } from './worker.js'
 import { ListenerWorker } from './worker.js'
@@ -70,7 +71,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
    * permit of the rate limit, or the rest of the event loop's slice. Quick synchronous calls share a turn, because
    * changing the queue for each one would slow them down.
    */
-  protected readonly waiting = new Rotation<From>()
+  protected readonly waiting: Rotation<From>
   /** The sources that are not {@link admits | admitted}. They must not hold up the others. */
   protected heldBack: From[] = []
   protected stopped = false
@@ -95,6 +96,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     this.statusOf = options.statusOf
     this.workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.idle = [...this.workers]
+    this.waiting = new Rotation(options.concurrency)
     this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, () => this.#goOn())
     const { signal, drainedSignal: drained } = this.inFlight
     this.gate = options.gate ?? new CallGate()
@@ -142,9 +144,25 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   }
 
   /** The listener has returned a promise. */
-  awaitsCall(): void {
+  awaitsCall(lane: Lane): void {
+    this.waiting.callBegan(lane)
     this.waiting.endTurn()
     this.#pacer.started()
+  }
+
+  /** A call no longer keeps its worker. Times are in `timers.now()`. */
+  awaitedCall(lane: Lane, startedMs: number, nowMs: number): void {
+    this.waiting.callEnded(lane, startedMs, nowMs)
+  }
+
+  /** A worker has ended a series of synchronous calls. */
+  blocked(lane: Lane, startedMs: number, nowMs: number): void {
+    this.waiting.blocked(lane, startedMs, nowMs)
+  }
+
+  /** What a topic takes of the workers; undefined if it has had no messages. */
+  loadOf(topic: string): Load | undefined {
+    return this.waiting.loadOf(topic)
   }
 
   /** Gives a worker the next messages of the source whose turn it is. Returns false if it has to be asked again. */

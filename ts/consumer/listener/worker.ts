@@ -32,6 +32,8 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
   readonly #listener: (messages: readonly MessageExt[], context: Context) => unknown
   /** Uncounted calls for one topic since `#startMs`. Consecutive synchronous calls share one clock reading. */
   #stats: ConsumeStats | undefined
+  /** A lane of that topic. */
+  #lane: Lane | undefined
   #count = 0
   #startMs = 0
 
@@ -53,6 +55,12 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
     return timers.now() - this.waitsSinceMs - waitedMs(this.context!)
   }
 
+  /** Leaves its place to another worker, although its call goes on. */
+  replace(): void {
+    this.replaced = true
+    this.#service.awaitedCall(this.#lane!, this.waitsSinceMs, timers.now())
+  }
+
   /** Runs synchronously until the listener returns a promise. */
   readonly run = async (): Promise<void> => {
     // One reading after a call serves its statistics, its queue, and the event loop's slice.
@@ -62,6 +70,7 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
       if (stats !== this.#stats) {
         this.#recordCalls()
         this.#stats = stats
+        this.#lane = this.source!.lane
       }
       // The deserializer has run since the last call ended, and its time does not count toward this call's timeout.
       if (this.#count === 0) this.#startMs = timers.now()
@@ -73,7 +82,7 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
         if (isThenable(result)) {
           this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
           this.context = context
-          this.#service.awaitsCall()
+          this.#service.awaitsCall(this.#lane!)
           result = await result
         }
         elapsedMs = timers.elapsed()
@@ -98,6 +107,10 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
     if (this.#stats !== undefined) {
       this.#stats.calls += this.#count
       this.#stats.callMs += nowMs - this.#startMs
+    }
+    if (this.#count > 0 && !this.replaced) {
+      if (this.waitsSinceMs > 0) this.#service.awaitedCall(this.#lane!, this.waitsSinceMs, nowMs)
+      else this.#service.blocked(this.#lane!, this.#startMs, nowMs)
     }
     this.#count = 0
     this.#startMs = nowMs

@@ -27,6 +27,7 @@ export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined):
   const sink: PopSink = {
     renews: true,
     ownFilter,
+    workers: { batchSize: batchMaxSize, loadOf: topic => services[0]!.loadOf(topic) },
     demand: () => ({
       // The next message may be for any of the services.
       count: Math.min(...services.map(({ capacity }) => capacity), maxHeld - receiver.leases.heldCount),

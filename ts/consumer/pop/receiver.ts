@@ -19,9 +19,13 @@ import { reportGaps } from './gaps.js'
 import { Intake, type OwnFilter } from './intake.js'
 import { Leases } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
+import type { SharedWorkers } from './portions.js'
+import { portionsOf } from './portions.js'
 import { Ranking } from './ranking.js'
 import type { PopResponse } from './requests.js'
 import { MAX_POP_MESSAGES } from './requests.js'
+import type { Reservation } from './reservations.js'
+import { Reservations } from './reservations.js'
 import { PopRetries } from './retries.js'
 import type { Source } from './sources.js'
 import { Sources } from './sources.js'
@@ -55,6 +59,8 @@ export interface PopSink {
   /** Whether its messages stay held, and are renewed, while the application has them. */
   readonly renews: boolean
   readonly ownFilter?: OwnFilter | undefined
+  /** Absent if the application takes the messages itself. */
+  readonly workers?: SharedWorkers
   demand(): Demand
   take(messages: readonly MessageExt[], queue: HeldMessages): void
   /** Removes and returns the messages of the stale queues for which no call is waiting. */
@@ -97,8 +103,7 @@ export class PopReceiver implements Popping {
   /** The requests in flight that brokers respond to immediately, and those that they may hold. */
   readonly #immediate = new Set<Promise<unknown>>()
   readonly #longPolls = new Set<Promise<void>>()
-  /** How many messages were requested from sources with a backlog, and are therefore expected. */
-  #reserved = 0
+  readonly #reservations = new Reservations()
   /** How many messages are inflated, and have not reached the sink yet. */
   #delivering = 0
   /** The responses for which the sink had no room, oldest first. */
@@ -255,7 +260,7 @@ export class PopReceiver implements Popping {
     if (this.#member.suspended || (this.#sink.renews && this.#sink.demand().count <= 0)) this.cancel()
     this.releaseWaiting(timers.now() - MAX_WAIT_MS)
     this.leases.renew()
-    if (this.#wasContested) this.wake()
+    if (this.#wasContested || !this.#reservations.isEmpty) this.wake()
     for (const { subscription } of this.#sources.all) this.#member.stats(subscription.topic).sample(timers.now())
   }
 
@@ -271,15 +276,18 @@ export class PopReceiver implements Popping {
     const { all } = this.#sources
     const demand = this.#sink.demand()
     const count = this.#member.suspended ? 0 : demand.count - inflated
-    const ranking = new Ranking(all, timers.now())
-    const outdated = count > this.#reserved ? ranking.outdated() : []
+    const nowMs = timers.now()
+    const reservations = this.#reservations
+    reservations.check(nowMs)
+    const ranking = new Ranking(all, nowMs)
+    const outdated = count > reservations.count() ? ranking.outdated() : []
     for (const source of outdated) this.#request(source, 0, 0, demand)
     // Other topics wait too. Otherwise they would take every worker that becomes free.
     const waits = !isLastChance && (outdated.length > 0 || ranking.awaitsOffer)
     this.#wasContested = ranking.isContested
     const drainable = new Set<Source>()
     for (const source of all) {
-      if (source.pause !== undefined) continue
+      if (source.pause !== undefined || reservations.isOverdue(source)) continue
       if (source.isReady && (waits || ranking.isOutranked(source))) continue
       if (source.isReady && source.hasBacklog) drainable.add(source)
       else if (source.inFlight === 0) {
@@ -289,12 +297,24 @@ export class PopReceiver implements Popping {
     }
     for (const source of drainable) this.#awaitTurn(source)
     if (waits) return
-    while (count > this.#reserved && this.#backlogs.length > 0) {
+    const portions = this.#portions(drainable, count - reservations.count(), nowMs)
+    while (count > reservations.count() && this.#backlogs.length > 0) {
       const { source } = this.#backlogs.shift()
       source.awaitsTurn = false
-      if (drainable.has(source))
-        this.#drainBacklog(source, count, demand, isLastChance ? 0 : ranking.minPriority(source))
+      if (!drainable.has(source)) continue
+      const { topic } = source.subscription
+      const ofTopic = (portions?.get(topic) ?? Infinity) - reservations.count(topic)
+      const room = Math.min(count - reservations.count(), ofTopic)
+      this.#drainBacklog(source, room, demand, isLastChance ? 0 : ranking.minPriority(source))
     }
+  }
+
+  /** Undefined if no topics compete for workers. */
+  #portions(drainable: ReadonlySet<Source>, free: number, nowMs: number): Map<string, number> | undefined {
+    const { workers } = this.#sink
+    if (workers === undefined || drainable.size < 2 || free <= 0) return undefined
+    const topics = [...new Set([...drainable].map(({ subscription }) => subscription.topic))]
+    return portionsOf(topics, free, workers, this.#reservations, nowMs)
   }
 
   #awaitTurn(source: Source): void {
@@ -305,9 +325,9 @@ export class PopReceiver implements Popping {
   }
 
   /** Only full requests run in parallel, so that single free slots add up to larger requests. */
-  #drainBacklog(source: Source, count: number, demand: Demand, minPriority: number): void {
-    while (source.inFlight < MAX_REQUESTS_PER_SOURCE) {
-      const wanted = Math.min(count - this.#reserved, source.maxMessages)
+  #drainBacklog(source: Source, room: number, demand: Demand, minPriority: number): void {
+    for (let left = room; source.inFlight < MAX_REQUESTS_PER_SOURCE; left -= source.maxMessages) {
+      const wanted = Math.min(left, source.maxMessages)
       if (wanted < (source.inFlight === source.probes ? 1 : MAX_POP_MESSAGES)) break
       this.#request(source, wanted, 0, demand, minPriority)
     }
@@ -322,15 +342,15 @@ export class PopReceiver implements Popping {
 
   #request(source: Source, maxMessages: number, pollMs: number, { invisibleTimeMs }: Demand, minPriority = 0): void {
     const { brokerName, subscription, heldAfterMs } = source
-    const reserved = source.hasBacklog ? maxMessages : 0
     const startMs = timers.now()
+    const reservation = { source, count: source.hasBacklog ? maxMessages : 0, sinceMs: startMs }
     const endsHeld = source.isHeld
     // A proxy cannot end a poll.
     source.isHeld = pollMs > 0 && heldAfterMs === undefined
     source.inFlight++
     if (maxMessages === 0) source.probes++
     if (pollMs === 0) source.sentMs.push(startMs)
-    this.#reserved += reserved
+    this.#reservations.add(reservation)
     const takesAllTags = this.#sink.ownFilter !== undefined && subscription.tagsSet.length > 0
     const pop = (): Promise<PopResponse<Checkpoint>> =>
       this.#transport.pop({
@@ -358,25 +378,26 @@ export class PopReceiver implements Popping {
         else source.sentMs.splice(source.sentMs.indexOf(startMs), 1)
         if (maxMessages === 0) source.probes--
         source.inFlight--
-        if (!mayBeHeldUnasked) this.#reserved -= reserved
+        if (!mayBeHeldUnasked) this.#reservations.delete(reservation)
         inFlight.delete(request)
         this.wake()
       })
     const mayBeHeldUnasked = heldAfterMs !== undefined && maxMessages > 0
     const inFlight = pollMs > 0 || mayBeHeldUnasked ? this.#longPolls : this.#immediate
     inFlight.add(request)
-    if (mayBeHeldUnasked) this.#expect(source, endsWithin(heldAfterMs, request), reserved)
+    if (mayBeHeldUnasked) this.#expect(reservation, endsWithin(heldAfterMs, request))
   }
 
   /**
    * A proxy holds every pop that finds nothing, and does not say so. Its pop therefore counts as immediate only until
    * it is overdue. After that it reserves no workers, which another broker may need.
    */
-  #expect(source: Source, isInTime: Promise<boolean>, reserved: number): void {
+  #expect(reservation: Reservation, isInTime: Promise<boolean>): void {
+    const { source } = reservation
     const expected: Promise<unknown> = isInTime
       .then(hasResponded => (source.hasBacklog &&= hasResponded))
       .finally(() => {
-        this.#reserved -= reserved
+        this.#reservations.delete(reservation)
         this.#immediate.delete(expected)
         this.wake()
       })

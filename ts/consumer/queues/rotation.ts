@@ -1,7 +1,11 @@
 import { Fifo } from './fifo.js'
 
+/** The longest time for which a topic leaves its turns to the others because of one call. */
+const MAX_REST_MS = 5_000
+
 /** Members that take turns, in a circular list. A turn allocates nothing. */
 class Ring<Member extends { next: Member }> {
+  size = 0
   #last: Member | undefined
 
   get first(): Member | undefined {
@@ -13,13 +17,14 @@ class Ring<Member extends { next: Member }> {
     member.next = this.#last?.next ?? member
     if (this.#last !== undefined) this.#last.next = member
     this.#last = member
+    this.size++
   }
 
   /** The first member goes to the end if it stays, and leaves otherwise. */
   endTurn(stays: boolean): void {
     const last = this.#last!
     if (stays) this.#last = last.next
-    else if (last.next === last) this.#last = undefined
+    else if (--this.size === 0) this.#last = undefined
     else last.next = last.next.next
   }
 
@@ -31,7 +36,29 @@ class Ring<Member extends { next: Member }> {
   }
 }
 
-class Topic {
+/** What a topic takes of the workers that it shares with other topics. Times are in `timers.now()`. */
+export class Load {
+  /** The workers that it has now. */
+  running = 0
+  /** Of its last call. */
+  startedMs = 0
+  endedMs = 0
+  workerMs = 0
+
+  /**
+   * From when on it may have another worker. A topic that has its share of the workers waits for one of its own calls
+   * to end. A share of less than one worker is a share of the time, so the topic rests after each call. Only the last
+   * call counts, so that a topic neither saves up while it is idle, nor pays later for having been alone.
+   *
+   * @param share the workers, divided by the topics that wait for one
+   */
+  dueMs(share: number): number {
+    if (this.running >= share) return Infinity
+    return Math.min(this.startedMs + this.workerMs / share, this.endedMs + MAX_REST_MS)
+  }
+}
+
+class Topic extends Load {
   next: Topic = this
   readonly lanes = new Map<string, Lane>()
   /** Those of its lanes that have items. */
@@ -52,13 +79,28 @@ export class Lane {
 /**
  * Work that waits for its turn. The topics take turns, the queues of a topic share its turns, and the items of a queue
  * stay in order. So a backlog delays another topic by one turn, however many queues it has.
+ *
+ * Equal turns would give nearly all workers to the topic with the longest calls. So if the calls are reported, a topic
+ * misses its turns while it is not {@link Load.dueMs | due}, and another one is due earlier.
  */
 export class Rotation<Item extends { readonly lane: Lane }> {
   readonly #topics = new Map<string, Topic>()
   /** The topics that have items. */
   readonly #waiting = new Ring<Topic>()
+  readonly #workers: number
+  /** The workers that topics without items have. The others share the rest. */
+  #runningElsewhere = 0
+  /** When the last call ended. That is recent enough to see who is due, and saves reading the clock for each turn. */
+  #nowMs = 0
   #length = 0
+  /** Whether the first of the waiting topics has got the turn. */
+  #isChosen = false
   #isServing = false
+
+  /** @param workers how many calls run at a time */
+  constructor(workers = Infinity) {
+    this.#workers = workers
+  }
 
   get length(): number {
     return this.#length
@@ -66,7 +108,15 @@ export class Rotation<Item extends { readonly lane: Lane }> {
 
   /** The item whose turn it is. A {@link push} does not change it. */
   get first(): Item | undefined {
-    return this.#waiting.first?.waiting.first!.items.first as Item | undefined
+    if (this.#length === 0) return undefined
+    if (!this.#isChosen && this.#waiting.size > 1) this.#skipToDueTopic()
+    this.#isChosen = true
+    return this.#waiting.first!.waiting.first!.items.first as Item
+  }
+
+  /** Undefined if the topic has never had an item. */
+  loadOf(topic: string): Load | undefined {
+    return this.#topics.get(topic)
   }
 
   /** The lane for the items of a queue. It belongs to this rotation alone. */
@@ -80,7 +130,10 @@ export class Rotation<Item extends { readonly lane: Lane }> {
 
   push(item: Item): void {
     const { lane } = item
-    if (lane.topic.waiting.first === undefined) this.#waiting.add(lane.topic)
+    if (lane.topic.waiting.size === 0) {
+      this.#waiting.add(lane.topic)
+      this.#runningElsewhere -= lane.topic.running
+    }
     if (lane.items.length === 0) lane.topic.waiting.add(lane)
     lane.items.push(item)
     this.#length++
@@ -93,7 +146,7 @@ export class Rotation<Item extends { readonly lane: Lane }> {
 
   /**
    * Uses the first item, and removes it if it is done. Its queue keeps the turn until {@link endTurn}, or until it is
-   * empty. There must be an item.
+   * empty. It must have been read from {@link first}.
    */
   serve(isDone: boolean): void {
     this.#isServing = true
@@ -108,9 +161,28 @@ export class Rotation<Item extends { readonly lane: Lane }> {
   endTurn(): void {
     if (!this.#isServing) return
     this.#isServing = false
-    const { waiting: lanes } = this.#waiting.first!
+    this.#isChosen = false
+    const { waiting: lanes, running } = this.#waiting.first!
     lanes.endTurn(lanes.first!.items.length > 0)
-    this.#waiting.endTurn(lanes.first !== undefined)
+    this.#waiting.endTurn(lanes.size > 0)
+    if (lanes.size === 0) this.#runningElsewhere += running
+  }
+
+  /** A call for an item of this lane keeps a worker, until {@link callEnded}. */
+  callBegan({ topic }: Lane): void {
+    topic.running++
+    if (topic.waiting.size === 0) this.#runningElsewhere++
+  }
+
+  callEnded({ topic }: Lane, startedMs: number, nowMs: number): void {
+    topic.running--
+    if (topic.waiting.size === 0) this.#runningElsewhere--
+    this.#charge(topic, startedMs, nowMs, 1)
+  }
+
+  /** Synchronous calls have ended. No other call could start meanwhile, so they count as having had all workers. */
+  blocked({ topic }: Lane, startedMs: number, nowMs: number): void {
+    this.#charge(topic, startedMs, nowMs, this.#workers)
   }
 
   /** Removes the first item, and ends its turn. There must be one. */
@@ -121,14 +193,41 @@ export class Rotation<Item extends { readonly lane: Lane }> {
     return item
   }
 
-  /** Removes all items, and returns them in the order of their turns. */
+  /** Removes all items, and returns them in the order of their turns, as if all topics were due. */
   clear(): Item[] {
-    return Array.from({ length: this.#length }, () => this.shift())
+    return Array.from({ length: this.#length }, () => {
+      this.#isChosen = true
+      return this.shift()
+    })
   }
 
   /** All items, queue by queue. */
   toArray(): Item[] {
     const lanes = this.#waiting.toArray().flatMap(topic => topic.waiting.toArray())
     return lanes.flatMap(lane => lane.items.toArray() as Item[])
+  }
+
+  #charge(load: Load, startedMs: number, nowMs: number, workers: number): void {
+    load.startedMs = startedMs
+    load.endedMs = this.#nowMs = nowMs
+    load.workerMs = (nowMs - startedMs) * workers
+  }
+
+  /** If none is due, the turn goes to the one that is due first, because no worker may be idle while items wait. */
+  #skipToDueTopic(): void {
+    const topics = this.#waiting
+    const share = (this.#workers - this.#runningElsewhere) / topics.size
+    let earliest = topics.first!
+    let earliestMs = Infinity
+    for (let left = topics.size; left > 0; left--) {
+      const dueMs = topics.first!.dueMs(share)
+      if (dueMs <= this.#nowMs) return
+      if (dueMs < earliestMs) {
+        earliest = topics.first!
+        earliestMs = dueMs
+      }
+      topics.endTurn(true)
+    }
+    while (topics.first !== earliest) topics.endTurn(true)
   }
 }

@@ -79,7 +79,8 @@ describe('the listener', () => {
     [false, ['T0:0', 'Quiet0:0', 'T1:0', 'Quiet0:1', 'T0:1', 'T1:1']],
     [true, ['T0:0', 'Quiet0:0', 'T0:1', 'Quiet0:1', 'T1:0', 'T1:1']]
   ] as const) {
-    it(`is called for topics in turn, and for their queues ${brokerChoosesQueues ? "in the broker's order" : 'too'}`, async () => {
+    it(`is called for topics in turn, and for their queues ${brokerChoosesQueues ? "in the broker's order" : 'too'}`, async t => {
+      mockTimers(t)
       const [gate, calls] = [new CallGate(), [] as string[]]
       const { service } = setUp({
         gate,
