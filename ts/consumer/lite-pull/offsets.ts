@@ -93,7 +93,7 @@ export async function commit(
   if (deadLetters.length > 0) await Promise.all(deadLetters)
   if (!persist) return
   // A reset replaces what was acknowledged before it, so only an offset given explicitly counts as a failure.
-  const ignored = (await offsets.commit(keys)).filter(({ key }) => wanted?.get(key) !== undefined)
+  const ignored = (await offsets.commitPromptly(keys)).filter(({ key }) => wanted?.get(key) !== undefined)
   if (ignored.length > 0) {
     throw new ClientStateError(
       `the offset of ${firstOf(ignored)} was not committed: an administrator has reset it or recreated the topic, and the consumer continues from there, or another member has taken the queue`

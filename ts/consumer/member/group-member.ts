@@ -145,7 +145,11 @@ export class GroupMember {
     this.offsets = offsets
     this.retryLimit = retryLimitOf(instance, config, report)
     this.subscriptions = new Subscriptions(instance)
-    this.startOffset = new StartOffset(instance, config, offsets, this.retryTopic, kind.explicitCommit)
+    this.startOffset = new StartOffset(instance, config, offsets, {
+      retryTopic: this.retryTopic,
+      report,
+      explicitCommit: kind.explicitCommit
+    })
     if (kind.orderly && this.clustering) {
       const lost = (lock: QueueLock): void => this.assignment.lost(lock.mq)
       this.#locks = new QueueLocks(instance, config.consumerGroup, lost, report)
@@ -315,7 +319,7 @@ export class GroupMember {
         : this.#findTopic(topic).then(() => this.#announce(subscription))
     const subscribing: Promise<unknown> = announced
       .then(() => this.popping?.update())
-      .then(() => (isNew ? this.startOffset.pin(this.queuesOf(topic)) : undefined))
+      .then(() => (isNew ? this.startOffset.begin(this.queuesOf(topic)) : undefined))
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
       .then(() => this.#subscribing.delete(subscribing))
     this.#subscribing.add(subscribing)
@@ -441,11 +445,9 @@ export class GroupMember {
     if ((await this.instance.updateTopicRoute(topic)) === undefined) this.popping?.topicMissing?.(topic)
   }
 
-  /** It pins all queues, also if only some are assigned. One broker that is down must not stop the start. */
+  /** One broker that is down must not stop the start. */
   async #pinAtStart(topics: ReadonlySet<string>): Promise<void> {
-    const { instance } = this
-    const isReachable = (mq: MessageQueue): boolean => !instance.isMasterSick(instance.routes.brokerNameOf(mq))
-    const pin = (topic: string): Promise<void> => this.startOffset.pin(this.queuesOf(topic).filter(isReachable))
+    const pin = (topic: string): Promise<void> => this.startOffset.begin(this.queuesOf(topic))
     const pinned = mapPaced([...topics], pin).catch((error: unknown) => {
       if (this.#running) this.report(toError(error), 'storing where the group starts')
     })

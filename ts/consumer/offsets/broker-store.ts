@@ -3,7 +3,7 @@ import { encodeFinished } from '../../client/finished-offsets.js'
 import { mapPaced } from '../../client/paced.js'
 import { idleTimeout } from '../../client/idle-timeout.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { BrokerError, TimeoutError, firstOf, toError } from '../../errors.js'
+import { BrokerError, TimeoutError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
@@ -102,27 +102,6 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return this.#instance.brokerApi.hasOffset(await this.#addressOf(mq), this.#group, mq, REQUEST)
   }
 
-  /**
-   * A broker that does not tell may be the only one with offsets. The group is then taken to have some, because reading
-   * old messages is better than skipping new ones.
-   *
-   * @throws if no broker tells
-   */
-  override async hasAny(queues: readonly MessageQueue[]): Promise<boolean> {
-    const { routes } = this.#instance
-    const brokerNames = [...new Set(queues.map(mq => routes.brokerNameOf(mq)))]
-    const responses = brokerNames.map(name => super.hasAny(queues.filter(mq => routes.brokerNameOf(mq) === name)))
-    if (await isAnyTrue(responses)) return true
-    const results = await Promise.allSettled(responses)
-    const failed = results.find(result => result.status === 'rejected')
-    if (failed === undefined) return false
-    if (results.every(({ status }) => status === 'rejected')) throw failed.reason
-    const brokerName = brokerNames[results.indexOf(failed)]
-    const question = `asking broker ${brokerName} whether the group is new to ${queues[0]!.topic}`
-    this.report(toError(failed.reason), `${question}; queues without an offset are read from their beginning`)
-    return true
-  }
-
   override begin(mq: MessageQueue, offset: number): Promise<boolean> {
     return this.#enqueue(mq, async () =>
       this.#instance.brokerApi.updateConsumerOffset(await this.#addressOf(mq), this.#group, mq, offset, REQUEST)
@@ -142,6 +121,25 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return (
       await mapPaced(queues, async ({ mq }) => ((await this.#enqueue(mq, () => this.#write(mq))) ? [] : [mq]))
     ).flat()
+  }
+
+  /**
+   * A timeout at each commit would keep the application from the other masters' messages. So the offsets for a master
+   * that is known to be sick are left to the periodic write.
+   */
+  override async commitPromptly(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
+    const { routes, health } = this.#instance
+    if (health.areAllHealthy) return this.commit(queueKeys)
+    const left = this.entriesOf(queueKeys).flatMap(entry => {
+      const address = routes.masterAddress(routes.brokerNameOf(entry.mq))
+      return address !== undefined && health.isSick(address) ? [{ entry, address }] : []
+    })
+    const leftKeys = new Set(left.map(({ entry }) => entry.mq.key))
+    const ignored = await this.commit(new Set([...queueKeys].filter(key => !leftKeys.has(key))))
+    const unwritten = left.filter(({ entry }) => this.#needsWrite(entry))
+    for (const { address } of unwritten) health.requireHealthy(address)
+    // Their masters have recovered meanwhile.
+    return [...ignored, ...(await this.commit(new Set(unwritten.map(({ entry }) => entry.mq.key))))]
   }
 
   override persistAll(queueKeys: ReadonlySet<string>): void {
@@ -221,14 +219,6 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     if (entry.finished === finished) entry.finished = undefined
     return true
   }
-}
-
-/** Resolves with the first true, so a broker that hangs holds up nobody. False once all have settled otherwise. */
-function isAnyTrue(responses: readonly Promise<boolean>[]): Promise<boolean> {
-  return new Promise(resolve => {
-    const checked = responses.map(response => response.then(isTrue => isTrue && resolve(true)))
-    void Promise.allSettled(checked).then(() => resolve(false))
-  })
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { ClientInstance } from '../../client/client-instance.js'
-import { pinQueueOf } from '../../client/pin-queue.js'
+import { noteQueueOf, pinQueueOf } from '../../client/pin-queue.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from './store.js'
 
@@ -56,6 +56,22 @@ export class Pins {
   async write(mq: MessageQueue, offset: number): Promise<void> {
     if (this.#isKeptApart(mq) && (await this.#writeApart(mq, offset))) return
     await this.#offsets.begin?.(mq, offset)
+  }
+
+  /** Whether the master of this queue can have a note; see `GroupAge`. An application's own store only gets commits. */
+  keepsNotesBeside(mq: MessageQueue): boolean {
+    return this.#offsets.begin !== undefined && this.#placeOf(mq) !== undefined
+  }
+
+  /** The time in the note of this queue's master, in epoch milliseconds. Brokers also return 0 for none. */
+  async readNote(mq: MessageQueue): Promise<number | undefined> {
+    const startMs = this.keepsNotesBeside(mq) ? await this.#offsets.read(noteQueueOf(mq)) : 0
+    return startMs > 0 ? startMs : undefined
+  }
+
+  /** @returns false if the note has no place, or a broker has ignored it */
+  async writeNote(mq: MessageQueue, startMs: number): Promise<boolean> {
+    return this.keepsNotesBeside(mq) && this.#offsets.begin!(noteQueueOf(mq), Math.max(1, Math.floor(startMs)))
   }
 
   #isKeptApart({ key }: MessageQueue): boolean {

@@ -2,23 +2,24 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import { ConsumeFromWhere } from '../../client/heartbeat.js'
 import { mapPaced } from '../../client/paced.js'
 import { maxOffset, minOffset, offsetSince, searchOffset } from '../../client/queue-queries.js'
+import type { ErrorReporter } from '../../diagnostics.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import type { MemberConfig } from '../config/options.js'
+import type { AgeContext } from './group-age.js'
+import { GroupAge } from './group-age.js'
 import { Pins } from './pins.js'
 import type { OffsetStore } from './store.js'
 
 /** By default, CONSUME_FROM_TIMESTAMP starts this long before the consumer was created. */
 const DEFAULT_CONSUME_BACK_MS = 30 * 60 * 1000
 
-/** What this member knows of a topic since it has subscribed to it. Times are in `timers.now()`. */
-interface Subscription {
-  readonly sinceMs: number
-  /** Whether the group had no offset in the topic. It is asked once, before this member stores any. */
-  isNew?: Promise<boolean> | undefined
-  /** When this member found that the group has some. */
-  foundMs?: number
+/** What a member's start offsets depend on, beside its options. */
+export interface StartOptions {
+  readonly retryTopic: string
+  readonly report: ErrorReporter
+  /** Whether offsets move only when the application commits. @default false */
+  readonly explicitCommit?: boolean | undefined
 }
 
 /**
@@ -35,33 +36,33 @@ export class StartOffset {
   readonly #offsets: OffsetStore
   readonly #pins: Pins
   readonly #retryTopic: string
-  readonly #startsAtTimestamp: boolean
-  readonly #createdMs = Date.now()
-  readonly #subscriptions = new Map<string, Subscription>()
+  /** Where a new group starts, if that is a time. */
+  readonly #timestampMs: number | undefined
+  readonly #ageContext: AgeContext
+  /** By topic. */
+  readonly #ages = new Map<string, GroupAge>()
   /** By queue key, what {@link pin} has found and no reader has used yet. Not every store keeps it. */
   readonly #pinned = new Map<string, number>()
   /** One at a time for each queue, because a second write could undo the progress made after the first. */
   readonly #pinning = new Map<string, Promise<void>>()
 
-  /** @param explicitCommit whether offsets move only when the application commits */
-  constructor(
-    instance: ClientInstance,
-    config: MemberConfig,
-    offsets: OffsetStore,
-    retryTopic: string,
-    explicitCommit = false
-  ) {
+  constructor(instance: ClientInstance, config: MemberConfig, offsets: OffsetStore, options: StartOptions) {
+    const { retryTopic, report, explicitCommit = false } = options
+    const { routes } = instance
+    const { consumeFromWhere, consumeTimestamp = Date.now() - DEFAULT_CONSUME_BACK_MS } = config
+    const startsAtTimestamp = consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
     this.#instance = instance
     this.#config = config
     this.#offsets = offsets
-    this.#startsAtTimestamp = config.consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
-    this.#pins = new Pins(instance.routes, offsets, { explicitCommit, startsAtTimestamp: this.#startsAtTimestamp })
+    this.#timestampMs = startsAtTimestamp ? Math.ceil(consumeTimestamp) : undefined
+    this.#pins = new Pins(routes, offsets, { explicitCommit, startsAtTimestamp })
     this.#retryTopic = retryTopic
+    this.#ageContext = { routes, pins: this.#pins, report, startsAtMs: this.#timestampMs }
   }
 
   /** Notes that a topic is wanted from now on. */
   subscribed(topic: string): void {
-    this.#subscriptions.set(topic, { sinceMs: timers.now() })
+    this.#ages.set(topic, new GroupAge(this.#ageContext, topic))
   }
 
   /** Notes that the application has chosen these queues, so that the others are left to other programs. */
@@ -70,35 +71,54 @@ export class StartOffset {
   }
 
   /**
-   * Whether `consumeFromWhere` decides where the group starts in the topic of this queue. Otherwise a queue without an
-   * offset is read from its beginning.
+   * Whether `consumeFromWhere` decides where the group starts in these queues of one master. Otherwise a queue without
+   * an offset is read from its beginning. It waits for another master only if that changes where one of them starts.
    *
-   * @throws the error of a broker, a connection or the store
+   * @throws the error of a broker, a connection or the store; RouteError if that other master does not respond
    */
-  async isNew(mq: MessageQueue): Promise<boolean> {
+  async isNew(queues: readonly MessageQueue[]): Promise<boolean> {
+    const mq = queues[0]!
     if (this.#startsAtBeginning(mq)) return false
-    const subscription = this.#subscriptionOf(mq)
-    subscription.isNew ??= this.#pins.hasAny(this.#queuesAround(mq)).then(
-      hasAny => {
-        if (hasAny) subscription.foundMs = timers.now()
-        return !hasAny
-      },
-      (error: unknown) => {
-        subscription.isNew = undefined
-        throw error
-      }
-    )
-    return subscription.isNew
+    const age = this.#ageOf(mq)
+    await age.hadOffsetsBeside(mq)
+    const isNew = await age.isNewSoFar(mq)
+    await age.noteBeside(mq)
+    if (isNew !== undefined) return isNew
+    return (await mapPaced(queues, each => this.#dependsOnAge(each))).includes(true) && age.isNew()
+  }
+
+  /** Whether a new group starts at the end that the queues have now. Otherwise it starts at an earlier time. */
+  startsAtCurrentEnd(mq: MessageQueue): boolean {
+    return this.isStarting && this.#ageOf(mq).notedMs === undefined
   }
 
   /**
-   * Stores where a new group starts in these queues of one topic. That holds for every member, and also if this process
-   * dies before its first commit.
+   * Stores where the group starts in a topic, if it may be new to it. That holds for every member, and also if this
+   * process dies before its first commit.
+   *
+   * @param queues all queues of the topic, also if only some are assigned
+   * @throws the first error of a broker, a connection or the store
+   */
+  async begin(queues: readonly MessageQueue[]): Promise<void> {
+    const [mq] = queues
+    if (mq === undefined || this.#startsAtBeginning(mq)) return
+    const age = this.#ageOf(mq)
+    // A master with offsets shows that the group is old, or that it has a note already.
+    if (await age.hadOffsetsAtFirst()) return
+    if ((await age.isNewSoFar(mq)) !== true) return age.noteAll()
+    const { routes } = this.#instance
+    const reachable = queues.filter(each => !this.#instance.isMasterSick(routes.brokerNameOf(each)))
+    if (reachable.length < queues.length || routes.get(mq.topic)?.absent !== undefined) age.requireNotes()
+    await age.noteAll()
+    await age.noteUnlessPrompt(this.pin(reachable))
+  }
+
+  /**
+   * Gives these queues of one topic their first offsets. The group must be new to it.
    *
    * @throws the first error of a broker, a connection or the store
    */
   async pin(queues: readonly MessageQueue[]): Promise<void> {
-    if (queues.length === 0 || !(await this.isNew(queues[0]!))) return
     const keys = queues.map(({ key }) => key)
     const unpinned = queues.filter(({ key }) => !this.#pinning.has(key))
     const pinning = this.#pin(unpinned).finally(() => unpinned.forEach(({ key }) => this.#pinning.delete(key)))
@@ -116,7 +136,7 @@ export class StartOffset {
       await mapPaced(queues, async mq => {
         if (!(await this.#pins.has(mq))) starts.set(mq, await this.#startOfNewGroup(mq))
       })
-      if (this.#pins.assigned !== undefined) await this.#followOtherPins(starts)
+      if (this.#pins.assigned !== undefined) await this.#followOtherPins(queues, starts)
     } finally {
       await mapPaced([...starts], ([mq, offset]) => {
         // A reader may have started meanwhile.
@@ -131,8 +151,8 @@ export class StartOffset {
    * A member with other queues may have begun the group while this one read the ends. Its pins for the queues of this
    * one are no offsets, and what was sent after its `start()` must not be skipped.
    */
-  async #followOtherPins(starts: Map<MessageQueue, number>): Promise<void> {
-    if (starts.size === 0 || !(await this.#offsets.hasAny(this.#queuesAround([...starts.keys()][0]!)))) return
+  async #followOtherPins(queues: readonly MessageQueue[], starts: Map<MessageQueue, number>): Promise<void> {
+    if (starts.size === 0 || !(await this.#offsets.hasAny(queues))) return
     await mapPaced([...starts], async ([mq, own]) => {
       const pin = await this.#pins.readApart(mq, false)
       if (pin >= 0) starts.set(mq, Math.min(pin, own))
@@ -154,14 +174,16 @@ export class StartOffset {
    * @throws the error of the broker or the connection
    */
   async find(mq: MessageQueue, takes = false): Promise<number> {
+    const age = this.#ageOf(mq)
     // Asked first, because the commits of this queue's reader would change the result for the other queues.
-    const isNew = await this.isNew(mq)
+    if (!this.#startsAtBeginning(mq) && !(await age.hadOffsetsBeside(mq))) await this.isNew([mq])
     const mayBePinned = this.#pinningLeftMs(mq) > 0
     const stored = await this.#offsets.readFromStore(mq, takes)
     const pinned = this.#pinned.get(mq.key)
     this.#pinned.delete(mq.key)
     if (stored >= 0) return stored
     if (this.#startsAtBeginning(mq)) return 0
+    const isNew = await this.isNew([mq])
     const apart = await this.#startAtPin(mq, isNew)
     if (apart >= 0) return apart
     if (isNew) return pinned ?? this.#startOfNewGroup(mq)
@@ -170,13 +192,18 @@ export class StartOffset {
     return this.find(mq, takes)
   }
 
-  /** Where the group stands in a queue, by what is stored; −1 for a new group. It changes nothing. */
+  /** Where the group stands in a queue, by what is stored; −1 for a group that may be new. It changes nothing. */
   async peek(mq: MessageQueue): Promise<number> {
     const stored = await this.#offsets.read(mq)
     if (stored >= 0) return stored
-    const isNew = await this.isNew(mq)
+    const isNew = !this.#startsAtBeginning(mq) && (await this.#ageOf(mq).isNewSoFar(mq)) !== false
     const apart = await this.#startAtPin(mq, isNew)
     return apart >= 0 || isNew ? apart : this.#beginning(mq)
+  }
+
+  /** False if a new and an old group would start this queue alike, as when it has no older messages. */
+  async #dependsOnAge(mq: MessageQueue): Promise<boolean> {
+    return !(await this.#pins.has(mq)) && (await this.#startOfNewGroup(mq)) > (await this.#beginning(mq))
   }
 
   /**
@@ -186,7 +213,8 @@ export class StartOffset {
   async #startAtPin(mq: MessageQueue, isNew: boolean): Promise<number> {
     if (this.#startsAtBeginning(mq)) return -1
     const pin = await this.#pins.readApart(mq, isNew)
-    return pin > 0 && this.#startsAtTimestamp ? Math.min(pin, await this.#offsetAtTimestamp(mq)) : pin
+    if (pin <= 0 || this.#timestampMs === undefined) return pin
+    return Math.min(pin, await this.#offsetAt(mq, this.#timestampMs))
   }
 
   /** Stores the pins of those queues that have no offset as their offsets, because a pop knows no pins. */
@@ -208,7 +236,7 @@ export class StartOffset {
    * the others may still take.
    */
   #pinningLeftMs(mq: MessageQueue): number {
-    const { foundMs } = this.#subscriptionOf(mq)
+    const { foundMs } = this.#ageOf(mq)
     return foundMs === undefined ? 0 : foundMs + this.#offsets.pinningMs - timers.now()
   }
 
@@ -216,16 +244,9 @@ export class StartOffset {
     return new Promise(resolve => void timers.setTimeout(resolve, Math.max(0, Math.ceil(this.#pinningLeftMs(mq)))))
   }
 
-  #subscriptionOf({ topic }: MessageQueue): Subscription {
-    if (!this.#subscriptions.has(topic)) this.subscribed(topic)
-    return this.#subscriptions.get(topic)!
-  }
-
-  /** All queues of its topic. An application may assign one that is not in the known route. */
-  #queuesAround(mq: MessageQueue): MessageQueue[] {
-    const route = this.#instance.routes.get(mq.topic)
-    const routed = route === undefined ? [] : subscribeQueues(mq.topic, route)
-    return [mq, ...routed.filter(({ key }) => key !== mq.key)]
+  #ageOf({ topic }: MessageQueue): GroupAge {
+    if (!this.#ages.has(topic)) this.subscribed(topic)
+    return this.#ages.get(topic)!
   }
 
   /** Every message of the retry topic is unfinished work of this group. */
@@ -237,13 +258,13 @@ export class StartOffset {
     return (await minOffset(this.#instance, mq, undefined)).toNumber()
   }
 
-  async #offsetAtTimestamp(mq: MessageQueue): Promise<number> {
-    const { consumeTimestamp = this.#createdMs - DEFAULT_CONSUME_BACK_MS } = this.#config
-    return (await searchOffset(this.#instance, mq, Math.ceil(consumeTimestamp), undefined)).toNumber()
+  async #offsetAt(mq: MessageQueue, timestampMs: number): Promise<number> {
+    return (await searchOffset(this.#instance, mq, timestampMs, undefined)).toNumber()
   }
 
   async #startOfNewGroup(mq: MessageQueue): Promise<number> {
-    if (this.#startsAtTimestamp) return this.#offsetAtTimestamp(mq)
+    const { notedMs = Infinity } = this.#ageOf(mq)
+    if (this.#timestampMs !== undefined) return this.#offsetAt(mq, Math.min(this.#timestampMs, notedMs))
     const end = await this.#endWhenSubscribed(mq)
     if (end === 0) return end
     // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the
@@ -252,9 +273,12 @@ export class StartOffset {
     return stored.find(offset => offset >= 0) ?? end
   }
 
+  /** The subscription is this member's, or an earlier one that a note tells of. */
   async #endWhenSubscribed(mq: MessageQueue): Promise<number> {
-    const end = this.isStarting ? await maxOffset(this.#instance, mq, undefined) : undefined
-    if (end !== undefined && this.isStarting) return end.toNumber()
-    return (await offsetSince(this.#instance, mq, this.#subscriptionOf(mq).sinceMs, undefined)).toNumber()
+    const end = this.startsAtCurrentEnd(mq) ? await maxOffset(this.#instance, mq, undefined) : undefined
+    if (end !== undefined && this.startsAtCurrentEnd(mq)) return end.toNumber()
+    const { sinceMs, notedMs = Infinity } = this.#ageOf(mq)
+    const momentMs = Math.min(sinceMs, timers.now() - (Date.now() - notedMs))
+    return (await offsetSince(this.#instance, mq, momentMs, undefined)).toNumber()
   }
 }

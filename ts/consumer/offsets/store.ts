@@ -85,6 +85,11 @@ export abstract class OffsetStore {
    */
   abstract commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]>
 
+  /** Like {@link commit}, for an application that reads no messages meanwhile. It may give up sooner. */
+  commitPromptly(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
+    return this.commit(queueKeys)
+  }
+
   /** Names a write in error reports. */
   protected abstract describe(queueKeys: ReadonlySet<string>): string
 

@@ -25,10 +25,10 @@ export async function storeStart(
   const hasOffset = await mapPaced(queues, mq => offsets.has(mq))
   const lacking = queues.filter((_, at) => !hasOffset[at])
   if (lacking.length === 0) return
-  const isNew = !fromBeginning && (await startOffset.isNew(lacking[0]!))
+  const isNew = !fromBeginning && (await startOffset.isNew(lacking))
   const bounds = await mapPaced(lacking, mq => boundsOf(member, mq, 0))
   // A later subscription starts at the end that the queues had at its time.
-  if (isNew && !startOffset.isStarting) return startOffset.pin(lacking)
+  if (isNew && !startOffset.startsAtCurrentEnd(lacking[0]!)) return startOffset.pin(lacking)
   await mapPaced([...lacking.entries()], async ([at, mq]) => {
     const { min, max } = bounds[at]!
     // Another member may have begun meanwhile. For a young queue, brokers return 0 in any case.

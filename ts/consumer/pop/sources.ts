@@ -120,10 +120,10 @@ export class Sources {
     // The heartbeat creates the group on a broker that is new to it.
     if (!startOffset.isStarting) await member.subscriptions.announce()
     try {
-      const isNew = await startOffset.isNew(queues[0]!)
+      const isNew = await startOffset.isNew(queues)
       // While the consumer starts, the pop gives a new group its offsets in time. Later it would skip what was sent
       // since the subscription.
-      if (isNew && startOffset.isStarting) return
+      if (isNew && startOffset.startsAtCurrentEnd(queues[0]!)) return
       await (isNew ? startOffset.pin(queues) : startOffset.awaitOtherPins(queues))
       if (!isNew) await startOffset.commitPins(queues)
       source.fromFirstOffset = true

@@ -24,7 +24,8 @@ describe('a new group that begins at the end', () => {
     const config = readPushConsumerOptions({ namesrvAddr: 'n:1', consumerGroup: 'cg' })
     const instance = registryOf(remoting).getOrCreate(config, true)
     const offsets = new RemoteBrokerOffsetStore(instance, 'cg', assert.fail)
-    assert.equal(await new StartOffset(instance, config, offsets, '%RETRY%cg').find(new MessageQueue('T', 'a', 0)), 0)
+    const start = new StartOffset(instance, config, offsets, { retryTopic: '%RETRY%cg', report: assert.fail })
+    assert.equal(await start.find(new MessageQueue('T', 'a', 0)), 0)
   })
 })
 
@@ -36,7 +37,9 @@ describe('a queue of master b without an offset, in a topic with 500 queues on e
     const remoting = new FakeRemoting()
     remoting.route({ T: { a: 500, b: 500 } })
     remoting.answers.set(RequestCode.GET_MIN_OFFSET, () => ({ extFields: { offset: String(BEGINNING) } }))
-    remoting.answers.set(RequestCode.GET_MAX_OFFSET, () => ({ extFields: { offset: String(END) } }))
+    for (const code of [RequestCode.GET_MAX_OFFSET, RequestCode.SEARCH_OFFSET_BY_TIMESTAMP]) {
+      remoting.answers.set(code, () => ({ extFields: { offset: String(END) } }))
+    }
     const config = readPushConsumerOptions({ namesrvAddr: 'n:1', consumerGroup: 'cg' })
     const instance = registryOf(remoting).getOrCreate(config, true)
     await instance.updateTopicRoute('T')
@@ -45,16 +48,22 @@ describe('a queue of master b without an offset, in a topic with 500 queues on e
       address === addressOfA ? ofA() : NOT_FOUND
     )
     const reports: string[] = []
-    const offsets = new RemoteBrokerOffsetStore(instance, 'cg', (_, doing) => void reports.push(doing))
+    const report = (error: Error, doing: string): void => void reports.push(`${doing}: ${error.message}`)
+    const offsets = new RemoteBrokerOffsetStore(instance, 'cg', report)
     Object.assign(offsets, { pinningMs: 0 })
-    const start = new StartOffset(instance, config, offsets, '%RETRY%cg')
-    return { reports, find: (queueId: number) => start.find(new MessageQueue('T', 'b', queueId)) }
+    const start = new StartOffset(instance, config, offsets, { retryTopic: '%RETRY%cg', report })
+    const route = instance.routes.get('T')!
+    const leaveRoute = (isOverdue: boolean): void => {
+      const absent = [{ queues: route.queueDatas[0]!, absentMs: 0, isOverdue, isKnownToAll: true }]
+      instance.routes.put('T', { ...route, queueDatas: route.queueDatas.slice(1), absent })
+    }
+    return { reports, leaveRoute, find: (queueId: number) => start.find(new MessageQueue('T', 'b', queueId)) }
   }
 
-  it('starts at its beginning if a has an offset, which takes one request to a for all queues', async () => {
+  it('starts at its beginning if a has an offset, which takes two requests to a for all queues', async () => {
     let requests = 0
     const { find } = await scene(() => (requests++, { version: 500, extFields: { offset: '0' } }))
-    assert.deepEqual([await Promise.all([0, 1, 2].map(find)), requests], [[BEGINNING, BEGINNING, BEGINNING], 1])
+    assert.deepEqual([await Promise.all([0, 1, 2].map(find)), requests], [[BEGINNING, BEGINNING, BEGINNING], 2])
   })
 
   it('starts at its end if a has none', async () => {
@@ -65,10 +74,32 @@ describe('a queue of master b without an offset, in a topic with 500 queues on e
     assert.equal(await (await scene(() => ({ version: 407, extFields: { offset: '0' } }))).find(0), END)
   })
 
-  it('starts at its beginning if a does not respond, which is reported', async () => {
-    const { find, reports } = await scene(() => new TimeoutError('no response', 5_000))
+  for (const [what, answer, expected] of [
+    ['its end', NOT_FOUND, END],
+    ['its beginning', { version: 500, extFields: { offset: '0' } }, BEGINNING]
+  ] as const) {
+    it(`has no start while a does not respond, and then starts at ${what}`, async () => {
+      let ofA: FakeAnswer = new TimeoutError('no response', 5_000)
+      const { find } = await scene(() => ofA)
+      await assert.rejects(find(0), /^RouteError: broker a has not told whether the group has offsets in topic T/)
+      ofA = answer
+      assert.equal(await find(0), expected)
+    })
+  }
+
+  it('waits for a that has left the route, until that is overdue, which is reported', async () => {
+    const { find, leaveRoute, reports } = await scene(() => new TimeoutError('no response', 5_000))
+    leaveRoute(false)
+    await assert.rejects(find(0), /broker a has not told/)
+    leaveRoute(true)
+    assert.equal(await find(0), END)
+    assert.match(reports.join(), /broker a has been away for too long to wait for, so the group starts as a new one/)
+  })
+
+  it('starts at its beginning if a refuses to tell, which is reported', async () => {
+    const { find, reports } = await scene(() => ({ code: ResponseCode.NO_PERMISSION }))
     assert.equal(await find(0), BEGINNING)
-    assert.match(reports.join(), /^asking broker a whether the group is new to T; .* from their beginning$/)
+    assert.match(reports.join(), /^asking broker a whether the group is new to T; .* from their beginning: /)
   })
 })
 

@@ -43,6 +43,23 @@ function remote(): { store: RemoteBrokerOffsetStore; remoting: FakeRemoting; rep
   }
 }
 
+it("an application's commit does not wait for a master that is sick, and stores the offsets of the others", async () => {
+  const remoting = new FakeRemoting()
+  remoting.route({ T: { a: 4, b: 4 } })
+  remoting.answers.set(RequestCode.UPDATE_CONSUMER_OFFSET, () => ({}))
+  const instance = registryOf(remoting).getOrCreate(readOptions('X', CLIENT_OPTIONS, { namesrvAddr: 'n:1' }), true)
+  await instance.updateTopicRoute('T')
+  const store = new RemoteBrokerOffsetStore(instance, 'cg', assert.fail)
+  const [onB, addressOfB] = [new MessageQueue('T', 'b', 0), instance.routes.masterAddress('b')!]
+  const keys = new Set([MQ.key, onB.key])
+  for (const mq of [MQ, onB]) store.update(mq, 9, false)
+  instance.health.note(addressOfB, 'b is silent')
+  await assert.rejects(store.commitPromptly(keys), /b is silent/)
+  assert.deepEqual([store.isStored(MQ), store.isStored(onB)], [true, false])
+  await store.flush(keys)
+  assert.ok(store.isStored(onB))
+})
+
 describe('offsets in memory', () => {
   it('are not replaced by an answer of the store that was in flight when they were set', async () => {
     const store = new CustomOffsetStore({ readOffset: () => 3, persist: () => undefined }, undefined, assert.fail)
