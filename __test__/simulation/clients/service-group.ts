@@ -8,6 +8,10 @@ export interface QueueEvent {
   readonly text: string
 }
 
+function lacking(some: readonly MessageQueue[], others: readonly MessageQueue[]): MessageQueue[] {
+  return some.filter(mq => !others.some(({ key }) => key === mq.key))
+}
+
 /** The two members of a service. It notes each queue that changes hands, and each message that is handled again. */
 export class ServiceGroup {
   /** The ids of the messages that its members have got. */
@@ -49,8 +53,6 @@ export class ServiceGroup {
 
   #noteShare(name: string, share: readonly MessageQueue[]): void {
     const before = this.#shares.get(name) ?? []
-    const lacking = (some: readonly MessageQueue[], others: readonly MessageQueue[]) =>
-      some.filter(mq => !others.some(({ key }) => key === mq.key))
     for (const { brokerName, key } of lacking(before, share))
       this.moves.push({ brokerName, text: `${name} lost ${key}` })
     for (const { brokerName, key } of lacking(share, before))
