@@ -9,6 +9,8 @@ import { until } from '../../support/until.js'
 allowInFile(OUTAGE, NOT_FOUND)
 
 const isOnB = ({ topic, brokerName }: MessageQueue): boolean => topic === 'Orders' && brokerName === 'b'
+const namesOf = (queues: readonly MessageQueue[]): string =>
+  queues.flatMap(({ topic, brokerName, queueId }) => (topic === 'Orders' ? brokerName + queueId : [])).join()
 
 for (const orderly of [false, true]) {
   it(`a consumer goes on where it was, although it could not store that: orderly ${orderly}`, async t => {
@@ -60,8 +62,6 @@ it('a restart moves no queue of the other master, also if a member joins meanwhi
   await admin.start()
   await until('both have registered', async () => (await admin.brokers.list()).length === 2)
   await admin.topics.create('Orders', { readQueueNums: 2, writeQueueNums: 2 })
-  const namesOf = (queues: readonly MessageQueue[]): string =>
-    queues.flatMap(({ topic, brokerName, queueId }) => (topic === 'Orders' ? brokerName + queueId : [])).join()
   const sharesOfFirst: string[] = []
   async function join(instanceName: string): Promise<PushConsumer> {
     const messageQueueListener = (topic: string, _: unknown, share: readonly MessageQueue[]): void => {

@@ -62,7 +62,10 @@ export class CommonView {
     // Every master notifies of the same change, so only the one that is asked counts.
     const isNotified = this.#notifiedBy.has(address) || haveMembersChanged
     this.#notifiedBy.clear()
-    if (haveMembersChanged) [this.#membersChangedAtMs, this.#changedAtMs] = [timers.now(), Date.now()]
+    if (haveMembersChanged) {
+      this.#membersChangedAtMs = timers.now()
+      this.#changedAtMs = Date.now()
+    }
     const calmMs = timers.now() - this.#membersChangedAtMs
     const isSign = isNotified && (calmMs >= LATE_NOTIFICATION_MS || this.#isScout(clientIds))
     this.#isInDoubt = mayDiffer && (this.#isInDoubt || isSign)

@@ -3,7 +3,7 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
-import type { FakeAnswer, FakeRequest } from '../../../support/fakes/fake-remoting.js'
+import type { FakeAnswer } from '../../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 
@@ -127,7 +127,10 @@ describe('the list of members', () => {
     await using member = await Member.start(t)
     member.others.set(A, [])
     member.remoting.closeHandler(A, 'it has stopped')
-    assert.equal(await member.pass(30_000), 'a0 a1')
+    for (let second = 0; second < 30; second++) {
+      await member.notified()
+      assert.equal(await member.pass(1_000), 'a0 a1')
+    }
   })
 
   it("counts each id once with several masters, and each entry with one, as Java's members do", async t => {
@@ -163,9 +166,8 @@ describe('a topic that has grown', () => {
 
   it('is divided and announced although its new master is slow to accept a heartbeat', async t => {
     await using member = await Member.start(t)
-    const isSlow = ({ address }: FakeRequest): boolean => address === 'c:10911'
     const never = new Promise<FakeAnswer>(() => undefined)
-    member.remoting.answers.set(RequestCode.HEART_BEAT, request => (isSlow(request) ? never : {}))
+    member.remoting.answers.set(RequestCode.HEART_BEAT, ({ address }) => (address === 'c:10911' ? never : {}))
     const before = member.count(RequestCode.HEART_BEAT)
     member.route({ a: 1, b: 1, c: 1 })
     await member.notified()
@@ -214,18 +216,18 @@ describe('a topic that has grown', () => {
   })
 })
 
-describe('the queues of a master that is away', () => {
-  async function withoutB(t: TestContext, agreement?: string): Promise<Member> {
-    const member = await Member.start(t, agreement)
-    // As it does for every change of the group.
-    await member.notified(B)
-    await member.pass(250)
-    member.remoting.closeHandler(B, 'it has stopped')
-    await member.finds({ a: 2 })
-    assert.equal(await member.pass(2_000), 'a0 a1')
-    return member
-  }
+async function withoutB(t: TestContext, agreement?: string): Promise<Member> {
+  const member = await Member.start(t, agreement)
+  // As it does for every change of the group.
+  await member.notified(B)
+  await member.pass(250)
+  member.remoting.closeHandler(B, 'it has stopped')
+  await member.finds({ a: 2 })
+  assert.equal(await member.pass(2_000), 'a0 a1')
+  return member
+}
 
+describe('the queues of a master that is away', () => {
   for (const agreement of [undefined, 'queues']) {
     it(`keep their place in the division for 35 seconds: agreement ${agreement}`, async t => {
       await using member = await withoutB(t, agreement)
