@@ -263,7 +263,7 @@ describe('the queues of a master that is away', () => {
     member.remoting.closeHandler(B, 'it has stopped')
     await member.finds({ a: 1 })
     // The search for the master has reached its longest pause, and has just begun one.
-    assert.equal(await member.pass(12_000), 'a0')
+    assert.equal(await member.pass(10_000), 'a0')
     answers.delete(RequestCode.HEART_BEAT)
     member.route({ a: 1, b: 3 })
     assert.equal(await member.pass(2_500), 'a0 b0')
