@@ -112,6 +112,13 @@ export function pauseInBackground(ms: number): Promise<void> {
   return new Promise(resolve => void timers.setTimeout(resolve, ms).unref())
 }
 
+/** Resolves when the work has ended or the time has passed. */
+export async function waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
+  let timer: NodeJS.Timeout | undefined
+  const waitedEnough = new Promise(resolve => (timer = timers.setTimeout(resolve, ms)))
+  await Promise.race([work, waitedEnough]).finally(() => timers.clearTimeout(timer))
+}
+
 /** Like `setImmediate`, but fake timers do not replace it, even if they were installed before this package was loaded. */
 export function inNextTurn(task: () => void): void {
   void scheduler.yield().then(task)

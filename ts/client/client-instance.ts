@@ -28,7 +28,7 @@ import { TunneledNameServers } from './tunneled-name-servers.js'
 import { RouteTable } from './route-table.js'
 import { ScheduledTasks } from './scheduled-tasks.js'
 import { Windows } from './send/window.js'
-import { ServerHealth } from './server-health.js'
+import { SendHealth, ServerHealth } from './server-health.js'
 import { ServiceState, notRunning } from './service-state.js'
 import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
@@ -133,6 +133,8 @@ export class ClientInstance {
   readonly windows = new Windows()
   /** Which servers do not respond. */
   readonly health: ServerHealth
+  /** Which masters get no sends. */
+  readonly sendHealth: SendHealth
   /** Looks for masters that have left the routes. */
   readonly absentMasters = new AbsentMasters(topic => this.#topicRoutes.refreshIfUsed(topic))
   /** Follows failovers. */
@@ -192,6 +194,7 @@ export class ClientInstance {
     this.innerProducer = new InnerProducer(this)
     this.#ownStatus = new ClientStatus(config)
     this.#heartbeats = this.#heartbeatService()
+    this.sendHealth = new SendHealth(this, this.#heartbeats.greetings)
     this.masters = new MasterWatch({
       remoting: this.remoting,
       nameServers,
@@ -258,10 +261,13 @@ export class ClientInstance {
 
   /**
    * Removes a producer, and unregisters it from the brokers unless the signal fires. Shuts down after the last member.
+   *
+   * @param needed the addresses for sends whose responses are awaited in any case
+   * @returns the timeouts of those
    */
-  async unregisterProducer(group: string, signal?: AbortSignal): Promise<TimeoutError[]> {
+  async unregisterProducer(group: string, signal?: AbortSignal, needed?: ReadonlySet<string>): Promise<TimeoutError[]> {
     this.#producers.delete(group)
-    return this.#leave({ producerGroup: group }, this.routes.addresses(false), signal)
+    return this.#leave({ producerGroup: group }, this.routes.addresses(false), signal, needed)
   }
 
   /** Removes a consumer, and unregisters it from the brokers. Shuts down after the last member. */
@@ -277,10 +283,8 @@ export class ClientInstance {
   async withdrawConsumer(consumerGroup: string): Promise<void> {
     // A heartbeat that is on its way could list it again.
     await this.#heartbeats.roundEnded
-    const withdraw = (address: string): Promise<void> =>
-      this.brokerApi.unregisterClient(address, this.clientId, { consumerGroup }, this.waitOptions())
     // `unregisterConsumer()` repeats these requests.
-    await Promise.allSettled(this.routes.addresses(false).map(withdraw))
+    await this.health.withoutStragglers(this.#unregister([{ consumerGroup }], this.routes.addresses(false)))
   }
 
   /** Adds an admin client. */
@@ -352,13 +356,13 @@ export class ClientInstance {
     return brokers[Math.floor(Math.random() * brokers.length)]?.address
   }
 
-  /** Whether sends to this broker would go to a sick server. */
+  /** Whether this broker's master does not respond at all. */
   isMasterSick(brokerName: string): boolean {
     const address = this.routes.masterAddress(brokerName)
     return address !== undefined && (this.health.isSick(address) || this.health.isSick(this.sendAddress(address)))
   }
 
-  /** Whether sends to this broker have to wait: its master is sick, or in no route. */
+  /** Whether this broker's master is sick, or in no route. */
   isMasterAway(brokerName: string): boolean {
     return this.routes.masterAddress(brokerName) === undefined || this.isMasterSick(brokerName)
   }
@@ -404,20 +408,37 @@ export class ClientInstance {
     this.#rebalanceService.wakeup()
   }
 
-  /** Unregisters a group from the brokers, and with the last one also the inner producer's group. Returns the timeouts of that. */
-  async #leave(group: ClientGroup, addresses: readonly string[], signal?: AbortSignal): Promise<TimeoutError[]> {
+  /** Unregisters a group from the brokers, and with the last one also the inner producer's group. */
+  async #leave(
+    group: ClientGroup,
+    addresses: readonly string[],
+    signal?: AbortSignal,
+    needed?: ReadonlySet<string>
+  ): Promise<TimeoutError[]> {
     const last = this.#unused && this.#state === ServiceState.RUNNING
     const groups = last ? [group, { producerGroup: CLIENT_INNER_PRODUCER_GROUP }] : [group]
-    const requests = groups.flatMap(each =>
-      addresses.map(address => this.brokerApi.unregisterClient(address, this.clientId, each, this.waitOptions(signal)))
-    )
-    // An unreachable broker notices when the connection closes.
-    const results = await Promise.allSettled(requests)
+    const requests = this.#unregister(groups, addresses, signal)
+    // A broker that misses the request notices when the connection closes.
+    await this.health.withoutStragglers(requests)
+    const awaited = addresses.filter(address => needed?.has(this.sendAddress(address)))
+    const results = await Promise.all(awaited.map(address => requests.get(address)!))
     // Another client may have joined meanwhile.
     await this.#memberLeft()
-    return results.flatMap(each =>
-      each.status === 'rejected' && each.reason instanceof TimeoutError ? [each.reason] : []
-    )
+    return results
+      .flat()
+      .flatMap(each => (each.status === 'rejected' && each.reason instanceof TimeoutError ? [each.reason] : []))
+  }
+
+  /** Returns the outcomes by address. */
+  #unregister(
+    groups: readonly ClientGroup[],
+    addresses: readonly string[],
+    signal?: AbortSignal
+  ): Map<string, Promise<PromiseSettledResult<void>[]>> {
+    const { brokerApi, clientId } = this
+    const from = (address: string): Promise<void>[] =>
+      groups.map(group => brokerApi.unregisterClient(address, clientId, group, this.waitOptions(signal)))
+    return new Map(addresses.map(address => [address, Promise.allSettled(from(address))]))
   }
 
   #memberLeft(): Promise<void> {
@@ -467,7 +488,7 @@ export class ClientInstance {
     const processor = new ClientRemotingProcessor(this)
     this.remoting.setRequestHandler((address, request) => processor.processRequest(address, request))
     this.remoting.setCloseHandler((address, reason) => this.#closed(address, reason))
-    this.remoting.setHealthHandler((address, fault) => this.health.note(address, fault))
+    this.remoting.setHealthHandler((address, fault, isSilent) => this.health.note(address, fault, isSilent))
     this.remoting.setFaultHandler(this.report)
     this.#schedule()
     if (this.followers === undefined) this.#producers.set(CLIENT_INNER_PRODUCER_GROUP, this.innerProducer)

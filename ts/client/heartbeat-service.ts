@@ -58,8 +58,7 @@ export class HeartbeatService {
   readonly #context: HeartbeatContext
   /** Brokers that have responded on their current connection. */
   readonly #connected = new Set<string>()
-  /** New brokers whose first heartbeat is in flight. */
-  readonly #connecting = new Set<string>()
+  readonly #greetings = new Map<string, Promise<unknown>>()
   /** Disconnected brokers, with the number of failed heartbeats since. */
   readonly #lost = new Map<string, number>()
   readonly #reconnectTimers = new Set<NodeJS.Timeout>()
@@ -73,6 +72,11 @@ export class HeartbeatService {
 
   constructor(context: HeartbeatContext) {
     this.#context = context
+  }
+
+  /** The first heartbeats to new brokers that are in flight, by address. They never reject. */
+  get greetings(): ReadonlyMap<string, Promise<unknown>> {
+    return this.#greetings
   }
 
   /** Resolves when the rounds of {@link toAll} that have been asked for are over. */
@@ -95,12 +99,12 @@ export class HeartbeatService {
   /** Sends a heartbeat to brokers that are new after a route change. Each gets one, however many routes list it. */
   toNew(): void {
     const isNew = (address: string): boolean =>
-      !this.#connected.has(address) && !this.#lost.has(address) && !this.#connecting.has(address)
+      !this.#connected.has(address) && !this.#lost.has(address) && !this.#greetings.has(address)
     // This comes first, because `#wanted()` goes through all subscriptions.
     if (!this.#context.isRunning() || !this.#context.routes.addresses(false).some(isNew)) return
     for (const address of this.#wanted().filter(isNew)) {
-      this.#connecting.add(address)
-      void this.#to(address).then(() => this.#connecting.delete(address))
+      const greeting = this.#to(address).then(() => this.#greetings.delete(address))
+      this.#greetings.set(address, greeting)
     }
   }
 
@@ -172,7 +176,22 @@ export class HeartbeatService {
   }
 
   async #to(address: string): Promise<boolean> {
-    const { clientId, brokerApi, v2, emit, report, isForeign, isRunning } = this.#context
+    const { health, report, isRunning } = this.#context
+    try {
+      // A frozen broker would get a heartbeat on one connection after another. Apache's registers them all when it
+      // wakes, and lists each as a member for two minutes.
+      const recovery = health.recovery(address)
+      if (recovery !== undefined) await recovery
+      await this.#register(address)
+      return true
+    } catch (error) {
+      if (isRunning()) report(toError(error), `heartbeat to ${address}`)
+      return false
+    }
+  }
+
+  async #register(address: string): Promise<void> {
+    const { clientId, brokerApi, v2, emit, isForeign } = this.#context
     const consumers = this.#context.consumers()
     const groups = this.#context.producerGroups()
     // Subscription versions are not part of the fingerprint, but brokers must receive them.
@@ -183,25 +202,19 @@ export class HeartbeatService {
       withoutSub: known
     })
     const wasForeign = isForeign(address)
-    try {
-      const response = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
-      this.#context.features.note(address, response.features)
-      if (!wasForeign && isForeign(address)) {
-        // The broker is older than its name server. It keeps the language that it could not read until the client
-        // leaves.
-        await this.#unregister(address)
-        return await this.#to(address)
-      }
-      if (v2 && response.subChanged) this.#known.delete(address)
-      else if (v2 && response.supportsV2) this.#known.set(address, content)
-      if (!this.#connected.has(address)) {
-        this.#connected.add(address)
-        emit({ type: 'connect', peer: 'broker', address })
-      }
-      return true
-    } catch (error) {
-      if (isRunning()) report(toError(error), `heartbeat to ${address}`)
-      return false
+    const response = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
+    this.#context.features.note(address, response.features)
+    if (!wasForeign && isForeign(address)) {
+      // The broker is older than its name server. It keeps the language that it could not read until the client
+      // leaves.
+      await this.#unregister(address)
+      return this.#register(address)
+    }
+    if (v2 && response.subChanged) this.#known.delete(address)
+    else if (v2 && response.supportsV2) this.#known.set(address, content)
+    if (!this.#connected.has(address)) {
+      this.#connected.add(address)
+      emit({ type: 'connect', peer: 'broker', address })
     }
   }
 

@@ -1,17 +1,36 @@
 import { ConnectionError } from '../errors.js'
 import { BROKER_PROBE } from '../remoting/old-servers.js'
-import { timers } from '../timers.js'
+import { SOON, timers, waitAtMost } from '../timers.js'
+import type { ClientInstance } from './client-instance.js'
 import { idleTimeout } from './idle-timeout.js'
 import type { Remoting } from './remoting.js'
 
 const PROBE_INTERVAL_MS = 1_000
+/** Once one broker has responded, the others get so much more time. */
+const STRAGGLER_MS = 300
+/** A link that takes longer for a probe may be why a send has timed out. */
+const PROMPT_PROBE_MS = 1_000
+/** A stuck master gets one send in this time. Each may fail, or be stored twice. */
+const TRIAL_INTERVAL_MS = 3_000
+/** The first sends to a topic wait at most so long for any of its masters to respond. */
+const MAX_GREETING_MS = 1_000
 
 interface Probed {
   probeAtMs: number
+  /** The one in flight. */
+  probe?: Promise<unknown> | undefined
 }
 
 interface Sickness extends Probed {
   readonly fault: string
+  /** Whether it takes connections, as the kernel of a frozen process does. */
+  readonly isSilent: boolean
+}
+
+interface Stuck {
+  /** That of its window. Any later response to a send ends this state. */
+  readonly respondedAtMs: number
+  trialAtMs: number
 }
 
 /**
@@ -36,24 +55,28 @@ export class ServerHealth {
   }
 
   /** @param fault undefined if the server responds again */
-  note(address: string, fault: string | undefined): void {
+  note(address: string, fault: string | undefined, isSilent = false): void {
     if (fault === undefined) this.#sick.delete(address)
-    else this.#sick.set(address, { fault, probeAtMs: timers.now() + PROBE_INTERVAL_MS })
+    else this.#sick.set(address, { fault, isSilent, probeAtMs: timers.now() + PROBE_INTERVAL_MS })
   }
 
   /** A server that is avoided has nothing to respond to, so it is probed for as long as somebody asks about it. */
   isSick(address: string): boolean {
     const sickness = this.#sick.get(address)
     if (sickness === undefined) return false
-    if (timers.now() >= sickness.probeAtMs) void this.#probe(address, sickness, this.#probeTimeoutMs)
+    this.#probeIfDue(address, sickness, this.#probeTimeoutMs)
     return true
+  }
+
+  isSilent(address: string): boolean {
+    return this.isSick(address) && this.#sick.get(address)!.isSilent
   }
 
   /** A server has got one-way sends, which cannot show that it hangs. While they go on, it is probed. */
   watch(address: string, timeoutMs: number): void {
     const watched = this.#watched.get(address)
     if (watched === undefined) this.#watched.set(address, { probeAtMs: timers.now() + PROBE_INTERVAL_MS })
-    else if (timers.now() >= watched.probeAtMs) void this.#probe(address, watched, timeoutMs)
+    else this.#probeIfDue(address, watched, timeoutMs)
   }
 
   /** @throws ConnectionError if the server is sick, for a caller that should not wait for it */
@@ -67,9 +90,147 @@ export class ServerHealth {
     return healthy.length > 0 ? healthy : servers
   }
 
-  async #probe(address: string, server: Probed, timeoutMs: number): Promise<void> {
-    server.probeAtMs = Infinity
-    await this.#remoting.invoke(address, BROKER_PROBE, idleTimeout(timeoutMs, undefined)).catch(() => undefined)
+  /**
+   * Waits for requests that the caller can do without, by address. It waits for no sick server, and only briefly for
+   * one that is much slower than another, because that may be sick without anybody knowing yet.
+   */
+  async withoutStragglers(requests: ReadonlyMap<string, Promise<unknown>>): Promise<void> {
+    const awaited = [...requests].flatMap(([address, request]) => (this.#sick.has(address) ? [] : [request]))
+    if (awaited.length === 0) return
+    await Promise.race(awaited)
+    await waitAtMost(STRAGGLER_MS, Promise.all(awaited))
+  }
+
+  /** Resolves when a sick server has responded to a probe; undefined for a healthy one. @throws the errors of a request */
+  recovery(address: string): Promise<unknown> | undefined {
+    const sickness = this.#sick.get(address)
+    return sickness && this.#probe(address, sickness, this.#probeTimeoutMs)
+  }
+
+  #probeIfDue(address: string, server: Probed, timeoutMs: number): void {
+    if (server.probe !== undefined || timers.now() < server.probeAtMs) return
+    // The addon reports what the probe shows.
+    this.#probe(address, server, timeoutMs).catch(() => undefined)
+  }
+
+  #probe(address: string, server: Probed, timeoutMs: number): Promise<unknown> {
+    if (server.probe !== undefined) return server.probe
     server.probeAtMs = timers.now() + PROBE_INTERVAL_MS
+    const response = this.#remoting.invoke(address, BROKER_PROBE, idleTimeout(timeoutMs))
+    return (server.probe = response.finally(() => (server.probe = undefined)))
+  }
+}
+
+/**
+ * Which masters get sends, by their addresses. A master is **stuck** if it responds to probes, but lets its sends time
+ * out. No probe can show that this is over, so it gets a send as a **trial** now and then.
+ *
+ * The sends for a silent or stuck master are **held** in the client. One that takes no connection needs no such rule,
+ * because its sends cannot leave anyway.
+ */
+export class SendHealth {
+  readonly #instance: ClientInstance
+  readonly #greetings: ReadonlyMap<string, Promise<unknown>>
+  readonly #stuck = new Map<string, Stuck>()
+  /** Those at which a send has timed out, while a probe finds out why. */
+  readonly #suspects = new Set<string>()
+
+  /** @param greetings the heartbeats in flight to brokers that are new to this client */
+  constructor(instance: ClientInstance, greetings: ReadonlyMap<string, Promise<unknown>>) {
+    this.#instance = instance
+    this.#greetings = greetings
+  }
+
+  get avoidsNone(): boolean {
+    return this.#holdsNone && this.#greetings.size === 0
+  }
+
+  /** Whether a send that any master may take should prefer another. */
+  isAvoided(address: string | undefined): boolean {
+    if (address === undefined) return false
+    return this.#greetings.has(address) || this.#isSick(address) || this.#awaitsTrial(address)
+  }
+
+  /** Whether no send may go to this master, except a trial. */
+  isHeld(address: string | undefined): boolean {
+    if (this.#holdsNone || address === undefined) return false
+    return this.#isSilent(address) || this.#stuckAt(address) !== undefined
+  }
+
+  /** Whether a master that is held may get a trial now. */
+  takesTrial(address: string): boolean {
+    return !this.#isSilent(address) && !this.#awaitsTrial(address)
+  }
+
+  /** For a send that is held. */
+  errorOf(address: string): ConnectionError {
+    const fault = this.#isSilent(address) ? 'does not respond' : 'lets its sends time out'
+    return new ConnectionError(`not sent to ${address}, which ${fault}`, address, { outage: true })
+  }
+
+  /** A send leaves for this master. Returns whether it is a trial. */
+  beginsTrial(address: string): boolean {
+    const stuck = this.#stuckAt(address)
+    if (stuck !== undefined) stuck.trialAtMs = timers.now() + TRIAL_INTERVAL_MS
+    return stuck !== undefined
+  }
+
+  /** Gives new masters a moment to respond, so that the first sends are spread over all of them but a frozen one. */
+  async greeted(addresses: readonly string[]): Promise<void> {
+    if (addresses.length < 2 || !addresses.some(address => this.#greetings.has(address))) return
+    const greetings = new Map(addresses.map(address => [address, this.#greetings.get(address) ?? SOON]))
+    await waitAtMost(MAX_GREETING_MS, this.#instance.health.withoutStragglers(greetings))
+  }
+
+  /**
+   * A send has timed out, and this master has long responded to no other. A probe behind the sends tells why: it is
+   * late too if the link is slow, or if a quota keeps the broker from reading.
+   */
+  async suspect(address: string): Promise<void> {
+    if (this.#suspects.has(address) || this.#stuckAt(address) !== undefined) return
+    const { respondedAtMs } = this.#instance.windows.of(address)
+    this.#suspects.add(address)
+    // The timeout may have closed the connection under the first probe.
+    const isPrompt = await this.#probeIsPrompt(address)
+      .catch((error: unknown) => error instanceof ConnectionError && this.#probeIsPrompt(address))
+      .catch(() => false)
+    this.#suspects.delete(address)
+    if (isPrompt) this.#stuck.set(address, { respondedAtMs, trialAtMs: timers.now() })
+  }
+
+  get #holdsNone(): boolean {
+    return this.#stuck.size === 0 && this.#instance.health.areAllHealthy
+  }
+
+  #isSick(address: string): boolean {
+    const instance = this.#instance
+    return instance.health.isSick(address) || instance.health.isSick(instance.sendAddress(address))
+  }
+
+  #isSilent(address: string): boolean {
+    const instance = this.#instance
+    return instance.health.isSilent(address) || instance.health.isSilent(instance.sendAddress(address))
+  }
+
+  #awaitsTrial(address: string): boolean {
+    const stuck = this.#stuckAt(address)
+    return stuck !== undefined && timers.now() < stuck.trialAtMs
+  }
+
+  #stuckAt(address: string): Stuck | undefined {
+    const stuck = this.#stuck.get(address)
+    if (stuck === undefined) return undefined
+    const isDown = this.#isSick(address) && !this.#isSilent(address)
+    if (!isDown && stuck.respondedAtMs === this.#instance.windows.of(address).respondedAtMs) return stuck
+    this.#stuck.delete(address)
+    return undefined
+  }
+
+  async #probeIsPrompt(address: string): Promise<boolean> {
+    const instance = this.#instance
+    const startMs = timers.now()
+    const options = { ...instance.waitOptions(), isBehindSends: true }
+    await instance.remoting.invoke(instance.sendAddress(address), BROKER_PROBE, options)
+    return timers.now() - startMs < PROMPT_PROBE_MS
   }
 }

@@ -627,7 +627,7 @@ export class Producer<Body = MessageBody> {
     await this.onEnd(context, signal)
     // A broker reads a connection in order, so its response shows that it has the one-way sends.
     const { instance, onewayAddresses } = context.sender
-    const timeouts = await instance.unregisterProducer(this.#config.producerGroup, signal)
+    const timeouts = await instance.unregisterProducer(this.#config.producerGroup, signal, onewayAddresses)
     for (const { address, timeoutMs, outage } of timeouts) {
       if (address === undefined || outage || !onewayAddresses.delete(address)) continue
       const text = `the last one-way sends to ${address} may be lost, because it has not read them within ${timeoutMs} ms`

@@ -50,7 +50,7 @@ export interface CompletionSink {
   failed(token: number, entry: number, failure: Failure): void
   requested(channel: number, opaque: number, oneway: boolean, request: RemotingCommand): void
   closed(address: string, reason: string): void
-  healthChanged(address: string, fault: string | undefined): void
+  healthChanged(address: string, fault: string | undefined, isSilent: boolean): void
 }
 
 /** Where the bodies of completions wait. */
@@ -198,7 +198,10 @@ export class CompletionReader {
           this.#sink.compressed(token, this.#u32(at))
           break
         case 10:
-          this.#sink.healthChanged(this.#address(at), this.#reason(at) || undefined)
+          this.#sink.healthChanged(this.#address(at), this.#reason(at) || undefined, false)
+          break
+        case 11:
+          this.#sink.healthChanged(this.#address(at), this.#reason(at), true)
           break
         default:
           this.#sink.closed(this.#address(at), this.#reason(at))

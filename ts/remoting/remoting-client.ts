@@ -55,7 +55,7 @@ export type RequestHandler = (
 ) => RemotingResponse | undefined | Promise<RemotingResponse | undefined>
 
 /** Is told why a server is silent or takes no connection, and `undefined` when it responds again. */
-export type HealthHandler = (address: string, fault: string | undefined) => void
+export type HealthHandler = (address: string, fault: string | undefined, isSilent?: boolean) => void
 
 /** Response code for an unknown request code. */
 const REQUEST_CODE_NOT_SUPPORTED = 3
@@ -675,7 +675,7 @@ export class RemotingClient {
         this.#takeIfEnded(token, waiter)
       },
       requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),
-      healthChanged: (address, fault) => this.#healthHandler(address, fault),
+      healthChanged: (address, fault, isSilent) => this.#healthHandler(address, fault, isSilent),
       closed: (address, reason) => this.#onClosed(address, reason)
     }
   }

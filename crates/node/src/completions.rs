@@ -18,7 +18,8 @@
 //! 7 PULLED_PART as PULLED, but the request continues
 //! 8 WRITTEN     nothing: the socket has taken the one-way requests
 //! 9 COMPRESSED  u32 bytes of the batch's entries; the request continues
-//! 10 HEALTH     as CLOSED; the reason is empty if the server responds again
+//! 10 HEALTH     as CLOSED: the server takes no connection, or, if the reason is empty, responds again
+//! 11 SILENT     as CLOSED: the server has a connection, and does not respond on it
 //! ext           u32 key len | u32 value len | key | value
 //! chunk         u32 body index | u32 message count | u32 bytes
 //! ```
@@ -380,8 +381,9 @@ impl Completions {
     }
 
     /// A server has stopped responding, or responds again.
-    pub fn health(&mut self, address: &str, fault: &str) {
-        self.about_server(10, address, fault);
+    pub fn health(&mut self, address: &str, fault: Option<&Failure>) {
+        let is_silent = fault.is_some_and(|fault| fault.kind == FailureKind::TimedOut);
+        self.about_server(if is_silent { 11 } else { 10 }, address, fault.map_or("", |fault| &fault.message));
     }
 
     fn about_server(&mut self, kind: u32, address: &str, reason: &str) {

@@ -50,9 +50,9 @@ pub trait ChannelHandler: Sized + Send + Sync + 'static {
     fn requested(&self, channel: &Arc<Channel<Self>>, connection: &Arc<Connection>, request: &Command<'_>);
     /// An established connection has closed.
     fn closed(&self, address: &str, reason: &str);
-    /// The server is silent or takes no connection, as `fault` says, or it responds again. This precedes the failures
-    /// of a connection that is closed for its silence.
-    fn health_changed(&self, _address: &str, _fault: Option<&str>) {}
+    /// The server is silent ([`FailureKind::TimedOut`]), takes no connection ([`FailureKind::ConnectFailed`]), or
+    /// responds again. This precedes the failures of a connection that is closed for its silence.
+    fn health_changed(&self, _address: &str, _fault: Option<&Failure>) {}
     /// Marks the end of a batch of completions.
     fn batch_ended(&self) {}
     /// A task of the channels panicked, so requests may never complete and the owner has to replace the channels. A server need

@@ -60,6 +60,11 @@ export class BrokerBatcher {
     return this.#master
   }
 
+  /** Whether its master is silent or stuck, and gets no send but a trial. */
+  get isHeld(): boolean {
+    return this.#sender.instance.sendHealth.isHeld(this.master.address)
+  }
+
   /** Whether it has no batch, open or in flight, and holds no memory for one. */
   get isIdle(): boolean {
     return this.inFlight === 0 && this.#open === undefined && this.lists.unfinished === 0 && this.#slabs.isEmpty
@@ -75,10 +80,11 @@ export class BrokerBatcher {
 
   /**
    * Whether a one-way send asks for a response to keep the order of its key. Nothing else could end its turn, and
-   * without a number it would be stored before an earlier send that has to be repeated.
+   * without a number it would be stored before an earlier send that has to be repeated. One that is held needs
+   * a response too, because it may be the trial.
    */
   acknowledgesOneway(queue: SendQueue, content: SendContent): boolean {
-    return this.takesTurn(queue, content) || (queue.mayRepeat && turnKeysOf(content) !== undefined)
+    return this.isHeld || this.takesTurn(queue, content) || (queue.mayRepeat && turnKeysOf(content) !== undefined)
   }
 
   /** Whether {@link write} would put an attempt into a list. */

@@ -1,7 +1,18 @@
 /** What a failed attempt shows about its broker. */
 import { BrokerError, ConnectionError, type RocketMQError, TimeoutError, hasCause, isOverRate } from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import { timers } from '../../timers.js'
 import type { Sender } from './sender.js'
+import type { SendSettings } from './types.js'
+
+/** The default timeout. A master that needs longer for a send is in trouble, however long a producer waits. */
+const MAX_USUAL_MS = 3_000
+/** A shorter wait may be a pause for garbage collection. */
+const MIN_TELLING_MS = 500
+/** Of the usual time. A send that has waited for its key or its route has less than all of that. */
+const TELLING_SHARE = 2 / 3
+/** About 1 Mbit/s, the slowest link for which timeouts allow. */
+const SLOW_BYTES_PER_MS = 128
 
 /** The response codes of a send to a slave, or to a master with too few replicas. */
 const NOT_WRITABLE = new Set<number>([ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE])
@@ -25,6 +36,26 @@ export function checkRoute(
   table.distrustTemplate(topic)
   if (suggestsFailover(error) && address !== undefined) instance.masters.suspect(address)
   if (suggestsFailover(error) || contradictsRoute(error)) table.refresh(topic)
+}
+
+/** The time in which a producer expects a working master to respond to a send. */
+export function usualTimeMs({ sendMsgTimeout }: SendSettings): number {
+  return Math.min(MAX_USUAL_MS, sendMsgTimeout)
+}
+
+/** Finds out whether the master is stuck, if a send has timed out that had enough time, and none has had a response. */
+export function checkMaster(
+  { instance, settings }: Sender,
+  address: string,
+  error: RocketMQError,
+  bodyBytes: number
+): void {
+  if (!(error instanceof TimeoutError) || error.outage) return
+  const { sendMsgMaxTimeoutPerRequest: limitMs } = settings
+  const expectedMs = Math.min(usualTimeMs(settings), limitMs < 0 ? Infinity : limitMs)
+  const tellingMs = Math.max(MIN_TELLING_MS, expectedMs * TELLING_SHARE, bodyBytes / SLOW_BYTES_PER_MS)
+  const unansweredMs = Math.min(error.timeoutMs, timers.now() - instance.windows.of(address).respondedAtMs)
+  if (unansweredMs >= tellingMs) void instance.sendHealth.suspect(address)
 }
 
 function contradictsRoute(error: RocketMQError): boolean {

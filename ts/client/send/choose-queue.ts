@@ -25,9 +25,9 @@ export function fixedQueue(
 
 /** The next round-robin queue for a first attempt. It prefers a healthy master, and among those one with room. */
 export function nextQueue(sender: Sender, info: TopicPublishInfo): MessageQueue {
-  const { health, windows } = sender.instance
+  const { sendHealth, windows } = sender.instance
   const withRoom = windows.mayHaveBusy ? nextWithRoom(sender, info) : undefined
-  const healthy = withRoom ?? (health.areAllHealthy ? undefined : nextHealthy(sender, info, () => true))
+  const healthy = withRoom ?? (sendHealth.avoidsNone ? undefined : nextHealthy(sender, info, () => true))
   return healthy ?? sender.faults?.selectAmong(info) ?? info.selectOneMessageQueue()
 }
 
@@ -48,12 +48,12 @@ function nextWithRoom(sender: Sender, info: TopicPublishInfo): MessageQueue | un
 }
 
 function nextHealthy(
-  { instance, faults }: Sender,
+  sender: Sender,
   info: TopicPublishInfo,
   passes: (brokerName: string) => boolean
 ): MessageQueue | undefined {
-  const isCandidate = (name: string): boolean => passes(name) && !instance.isMasterSick(name)
-  return faults?.selectAmong(info, isCandidate) ?? info.selectAmong(undefined, isCandidate)
+  const isCandidate = (name: string): boolean => passes(name) && !sender.avoids(name)
+  return sender.faults?.selectAmong(info, isCandidate) ?? info.selectAmong(undefined, isCandidate)
 }
 
 /** A priority decides the queue, but leaves the choice of the broker to `mq`. */

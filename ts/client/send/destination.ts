@@ -69,11 +69,13 @@ export class Destination {
     return this.batcher.master.latest?.isOwn !== true
   }
 
-  /** Whether it is tied to a plain master that takes no sends, while other masters of its topic do. */
+  /** Whether only plain masters that take no sends could take it, while the producer's other masters work. */
   get isLeftBehind(): boolean {
-    const { instance, table } = this.#sender
-    if (this.mayMove || !this.#isStuck(this.mq!) || instance.masters.failsOver(this.brokerName)) return false
-    return table.get(this.mq!.topic)?.messageQueues.some(mq => this.#isWorkingElsewhere(mq)) === true
+    const sender = this.#sender
+    const { topic } = this.mq!
+    if (!this.#isFailing(this.mq!) || sender.instance.masters.failsOver(this.brokerName)) return false
+    if (sender.table.get(topic)?.messageQueues.some(mq => this.#isWorkingElsewhere(mq))) return !this.mayMove
+    return sender.usesBrokerWithout(topic)
   }
 
   /**
@@ -99,8 +101,8 @@ export class Destination {
 
   /** The queue of a retry. */
   next({ topic, priority }: SendContent, mode: SendMode, attempts: FailedAttempts): MessageQueue {
-    const { instance, table, faults } = this.#sender
-    if (!this.mayMove || (attempts.isWorthStaying && !instance.isMasterSick(this.brokerName))) return this.mq!
+    const { table, faults } = this.#sender
+    if (!this.mayMove || (attempts.isWorthStaying && !this.#sender.avoids(this.brokerName))) return this.mq!
     const info = table.get(topic) ?? this.#info
     if (info?.ok !== true) return this.mq!
     // As in `DefaultMQProducerImpl.java#sendDefaultImpl`.
@@ -109,19 +111,18 @@ export class Destination {
   }
 
   /** Whether its master is away, or keeps refusing the sends to it. */
-  #isStuck(mq: MessageQueue): boolean {
-    const { instance, table, sendQueues } = this.#sender
-    return instance.isMasterAway(table.brokerNameOf(mq)) || sendQueues.of(mq).isFailing
+  #isFailing(mq: MessageQueue): boolean {
+    const { table, sendQueues } = this.#sender
+    return this.#sender.isAway(table.brokerNameOf(mq)) || sendQueues.of(mq).isFailing
   }
 
   #isWorkingElsewhere(mq: MessageQueue): boolean {
-    return this.#sender.table.brokerNameOf(mq) !== this.brokerName && !this.#isStuck(mq)
+    return this.#sender.table.brokerNameOf(mq) !== this.brokerName && !this.#isFailing(mq)
   }
 
   /** @param home the broker of its deduplication ids */
   #mayBeginAt(mq: MessageQueue, home: string | undefined): boolean {
     if (home !== undefined) return mq.brokerName === home
-    const { instance, table } = this.#sender
-    return !this.mayMove || !instance.isMasterSick(table.brokerNameOf(mq))
+    return !this.mayMove || !this.#sender.avoids(this.#sender.table.brokerNameOf(mq))
   }
 }

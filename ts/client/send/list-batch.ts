@@ -108,10 +108,10 @@ export class ListBatch extends Batch implements TurnHolder {
     return this.#sent!.length === 1 && !this.#header.isJavaBatch && !this.sender.instance.remoting.hasHooks
   }
 
-  /** A key must not go on behind a failed send of its bulk, and a master that has moved must not get it. */
+  /** A key must not go on behind a failed send of its bulk, and a master that has moved or is held must not get it. */
   get mayGo(): boolean {
     const isStopped = [...(this.#bulks?.keys() ?? [])].some(({ failure }) => failure !== undefined)
-    return !isStopped && this.batcher.master.address === this.address
+    return !isStopped && !this.batcher.isHeld && this.batcher.master.address === this.address
   }
 
   /** Adds an attempt. Returns false if that does not fit the others, or finds no room. */

@@ -179,6 +179,7 @@ export class PublishTable implements ProducerInner {
         this.#creations.set(topic, { route, untilMs: timers.now() + this.#instance.config.pollNameServerInterval })
       }
     }
+    await this.#instance.sendHealth.greeted(this.#mastersOf(topic))
     const found = this.#usable(topic)
     if (found !== undefined) return found
     const { nameServerApi } = this.#instance
@@ -232,6 +233,11 @@ export class PublishTable implements ProducerInner {
     if (this.#names.size === MAX_NAMES) this.#names.clear()
     this.#names.set(topic, names)
     return names
+  }
+
+  #mastersOf(topic: string): string[] {
+    const names = new Set(this.#usable(topic)?.messageQueues.map(mq => this.brokerNameOf(mq)))
+    return [...names].flatMap(name => this.#instance.routes.masterAddress(name) ?? [])
   }
 
   #adopt(topic: string, route: TopicRouteData): void {

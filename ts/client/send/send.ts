@@ -24,7 +24,7 @@ import { Admission } from './admission.js'
 import type { Charge } from './back-pressure.js'
 import type { Attempt } from './batch.js'
 import type { BrokerBatcher } from './broker-batcher.js'
-import { checkRoute, suggestsFailover } from './broker-faults.js'
+import { checkMaster, checkRoute, suggestsFailover, usualTimeMs } from './broker-faults.js'
 import {
   type SendContent,
   isKeyless,
@@ -101,8 +101,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   readonly #waiter: Waiter
   readonly #deadline: Deadline
   readonly #admission: Admission
-  /** Undefined for a single send, whose timeout is a deadline. */
-  readonly #stall: Stall | undefined
+  /** Set for a bulk send, and for a one-way send that is held. The timeout of any other is a deadline. */
+  #stall: Stall | undefined
   readonly #place: Destination
   #content: SendContent
   /** What back-pressure counts for it, once it is admitted. */
@@ -133,6 +133,10 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #lastAttemptMs = 0
   #dropsPriority = false
   #isProbe = false
+  /** Whether its master took no send when it was last prepared. */
+  #isHeld = false
+  /** Whether its attempt shows if a stuck master works again. */
+  #isTrial = false
   #gotGoAway = false
   #isAcknowledgedOneway = false
   #wasInRefusedList = false
@@ -140,7 +144,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #notStoreOk: SendResult | undefined
   /** Set while the call that made it has not returned. */
   #isBeginning = false
-  /** Set once the caller of a one-way send has been told that it has left. */
+  /** Set once the caller of a one-way send has been told that it has left, or is held. */
   #isReleased = false
 
   constructor(
@@ -191,7 +195,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** Compressed bodies go one at a time, so on a long link a burst with one key would time out. */
   get mayGo(): boolean {
-    return this.address === this.#attemptAddress && !this.#becomesOverdue
+    return this.address === this.#attemptAddress && !this.#becomesOverdue && !this.#batcher.isHeld
   }
 
   /** @param serial its place in the order of the calls, if it has one already */
@@ -240,6 +244,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.#stage === 'anyBroker' || this.#isStopped || this.#isStalled()) return true
     if (this.#lookup === 'pending') return false
     const wait = this.#currentWait()
+    this.#isHeld = wait === 'health'
+    if (this.#isHeld) this.#releaseHeld()
     if (wait === 'compression') return this.#compress() && this.prepare()
     const lookUp = lookupFor(wait, this.#sender, this.#content.topic, this.#place)
     if (lookUp === undefined) {
@@ -270,6 +276,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     else if (this.#isStalled()) this.#onTimeout()
     else if (this.#stage === 'route') this.#routeFound(failure)
     else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode, this.#attempts!))
+    else if (this.#isHeld) this.onFailed(this.#sender.instance.sendHealth.errorOf(this.address!), 'notSent')
     else if (failure === undefined) this.#attempt()
     else this.onFailed(failure, 'notSent')
   }
@@ -402,6 +409,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   onFailed(error: RocketMQError, outcome = outcomeOfError(error)): void {
+    if (outcome === 'unknown') checkMaster(this.#sender, this.#attemptAddress, error, this.#content.bodyBytes)
     if (this.isEnded) return this.#uncount(false)
     const { faults } = this.#sender
     if (faults !== undefined) {
@@ -470,7 +478,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const stage = this.#stage
     if (stage === 'room' || stage === 'type') return stage
     if (stage === 'route') return this.#sender.table.get(this.#content.topic) === undefined ? 'route' : undefined
-    if (stage === 'anyBroker') return 'master'
+    if (stage === 'anyBroker') return this.#isHeld ? 'health' : 'master'
     if (stage === 'held') return 'key'
     const wait = waitOf(this.#sender, this.#content, this.#plan, this.mode, this.#place)
     return this.#isCompressing && wait !== 'master' ? 'compression' : wait
@@ -496,13 +504,15 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     return attempts.hasTried(this.#place.brokerName) && !leavesTimeToRepeat(this.#deadline.leftMs, this.#lastAttemptMs)
   }
 
+  /** A one-way send gets no second attempt, but one that was held has not had its first. */
   get #isUnobserved(): boolean {
-    return this.mode === 'oneway' || this.#plan.bulk?.isAbandoned === true
+    if (this.mode === 'oneway') return this.isRepeated || this.#stall === undefined
+    return this.#plan.bulk?.isAbandoned === true
   }
 
-  /** Whether it belongs to a stream or list, and has waited for as long as that may without progress. */
+  /** Whether it has no deadline, and has waited for as long as it may without progress. */
   #isStalled(): boolean {
-    return this.#stall?.isOverIn(this.#sendQueue, this.#admission.window ?? this.#plan.bulk!.window) === true
+    return this.#stall?.isOverIn(this.#sendQueue, this.#admission.window ?? this.#plan.bulk?.window) === true
   }
 
   #isPacedBy(error: RocketMQError): boolean {
@@ -659,6 +669,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     this.#stage = 'queued'
     this.#attemptStartMs = timers.now()
     this.#sendQueue = this.#place.queue
+    if (this.mode === 'oneway' && this.#currentWait() === 'health') this.#releaseHeld()
     this.#sendQueue.enter(this)
     if (this.#stage === 'queued') this.#watch()
   }
@@ -670,6 +681,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (objection !== undefined) return this.#attemptFailed(objection.error, 'notSent')
     if (this.#isOutOfTime) return this.#onTimeout()
     this.#attemptAddress = this.address!
+    this.#isTrial = this.#sender.instance.sendHealth.beginsTrial(this.#attemptAddress)
     this.#guarded(() => {
       const content = this.#observed()
       // A hook may have aborted it.
@@ -746,9 +758,11 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.#hasIdleTimeout && this.#attempts === undefined) deadline.renew()
     const untilDeadlineMs = Math.max(1, deadline.beginAttempt())
     const leftMs = this.#hasIdleTimeout ? deadline.timeoutMs : untilDeadlineMs
-    const outlivesSend = this.#isProbe && !this.isBulk && leftMs < MIN_PROBE_MS
-    const timeoutMs = outlivesSend ? MIN_PROBE_MS : leftMs
-    if (!outlivesSend) deadline.unwatch()
+    const neededMs = this.#isTrial ? usualTimeMs(this.#sender.settings) : MIN_PROBE_MS
+    const outlivesSend = (this.#isProbe || this.#isTrial) && !this.isBulk && leftMs < neededMs
+    const timeoutMs = outlivesSend ? neededMs : leftMs
+    if (outlivesSend) this.#watch()
+    else deadline.unwatch()
     this.#attemptStartMs = timers.now()
     this.#firstAttemptMs ??= this.#attemptStartMs
     const requestMs = this.#attemptTimeoutMs(timeoutMs)
@@ -769,15 +783,27 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.isEnded) return
     this.#batcher.submitAll()
     this.#batcher.afterCompression(() => {
-      if (this.isEnded || this.#isReleased) return
-      const { observer, signal } = this.#plan
-      this.#isReleased = true
-      // It may still be repeated, and its caller may now change the body.
-      this.#content = toKeep(this.#content, { isBodyBorrowed: true })
-      if (signal !== undefined) stopListening(signal, this)
-      observer?.ended(undefined, undefined)
-      fulfil(this.#waiter, undefined)
+      if (this.isEnded) return
+      this.#release()
+      this.#plan.observer?.ended(undefined, undefined)
     })
+  }
+
+  /** The caller of a one-way send does not wait for its master either, so the send can wait as long as a stream's. */
+  #releaseHeld(): void {
+    if (this.mode !== 'oneway') return
+    this.#stall ??= new Stall(this.#deadline.timeoutMs)
+    this.#release()
+  }
+
+  #release(): void {
+    if (this.#isReleased) return
+    const { signal } = this.#plan
+    this.#isReleased = true
+    // It may still have to be written, and its caller may now change the body.
+    this.#content = toKeep(this.#content, { isBodyBorrowed: true })
+    if (signal !== undefined) stopListening(signal, this)
+    fulfil(this.#waiter, undefined)
   }
 
   /**
@@ -892,7 +918,9 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** A timeout has passed, which is not the limit of every wait. */
   #onWaitOver(): void {
-    if (this.hasReached(limitOf(this.#currentWait() ?? 'earlier', this.mode, this.#plan))) return this.#onTimeout()
+    const wait = this.#currentWait() ?? 'earlier'
+    if (wait === 'health') this.#releaseHeld()
+    if (this.hasReached(limitOf(wait, this.mode, this.#plan))) return this.#onTimeout()
     this.#deadline.renew()
     this.#watch()
     // The window may have stalled.
@@ -900,6 +928,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   #onTimeout(): void {
+    const isInTrial = this.#isTrial && this.#stage === 'inFlight'
+    if (isInTrial) this.#record(unansweredError(this.#attemptAddress, this.#deadline.timeoutMs), 'unknown')
     const cause = this.#sendQueue?.cause
     if (cause !== undefined) return this.giveUp(cause)
     if (this.#attempts !== undefined) return this.#giveUp()

@@ -140,6 +140,24 @@ export class Sender {
     return this.backPressure.isHalfFull && bulk === undefined && place.isLeftBehind
   }
 
+  /** Whether a send that any broker may take should prefer another one. */
+  avoids(brokerName: string): boolean {
+    const { sendHealth, routes } = this.instance
+    return sendHealth.isAvoided(routes.masterAddress(brokerName))
+  }
+
+  /** Whether the sends to a broker have to wait for its master. */
+  isAway(brokerName: string): boolean {
+    const { instance } = this
+    return instance.isMasterAway(brokerName) || instance.sendHealth.isHeld(instance.routes.masterAddress(brokerName))
+  }
+
+  /** Whether it has sent to a broker that lacks this topic, and is not away. */
+  usesBrokerWithout(topic: string): boolean {
+    const ofTopic = this.#brokersOf(topic)
+    return [...this.#batchers.keys()].some(name => !ofTopic.includes(name) && !this.isAway(name))
+  }
+
   /** The route by which a new send may choose its queue now. */
   routeOf(topic: string): TopicPublishInfo | undefined {
     return this.sendQueues.awaitsRoute(topic) ? undefined : this.table.get(topic)
@@ -205,6 +223,7 @@ export class Sender {
   /** Whether a new send that has its queue cannot be only a position in a batch. */
   #needsState(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): boolean {
     if (waitOf(this, content, plan, mode, place) !== undefined || this.crowdsOutOthers(place, plan)) return true
+    if (place.batcher.isHeld) return true
     if (mode === 'oneway' && place.batcher.acknowledgesOneway(place.queue, content)) return true
     // Only a `Send` finds out whether RPC hooks see it in a list or by itself.
     if (this.instance.remoting.hasHooks || needsOwnRequest(this, content, plan.unusualFields)) return true

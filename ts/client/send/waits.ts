@@ -59,6 +59,11 @@ const WAITS = {
   route: ['timeout', 'stall', 'timeout', unsent],
   /** The address of its broker's master. After a failure, also any broker of its topic that takes sends. */
   master: ['timeout', 'stall', 'timeout', unsent],
+  /**
+   * Its master is silent or stuck (`SendHealth`). The first send of its queue fails unsent, as if there were no
+   * connection, so that they all wait as in any outage. The caller of a one-way send does not wait.
+   */
+  health: ['timeout', 'stall', 'stall', unsent],
   /** The compression of its body, unless the addon does that for its whole batch. */
   compression: ['timeout', 'stall', 'shutdown', unsent],
   /** What its broker can do, if the send depends on that. */
@@ -118,6 +123,8 @@ export function waitOf(
   const { topic } = content
   const isBulk = plan.bulk !== undefined
   if (address === undefined) return 'master'
+  // Each trial could delay a shutdown by a timeout.
+  if (batcher.isHeld && (sender.isClosing || !sender.instance.sendHealth.takesTrial(address))) return 'health'
   if (content.compress && sender.compressesFirst(content, plan, mode, batcher)) return 'compression'
   const isJavaBatch = content.batch || sender.isAutoBatched(content)
   if (features === undefined && (isBulk || isJavaBatch || dependsOnBroker(content))) return 'features'

@@ -46,6 +46,8 @@ export class Window {
   movedAtMs = 0
   /** When its broker last stored a send. */
   servedAtMs = 0
+  /** When it last stored or refused one. */
+  respondedAtMs = -Infinity
   #linkBytes = FIRST_WINDOW_BYTES
   #brokerBytes = Infinity
   /** What it had delivered when it was last halved. Requests that were in flight together count once. */
@@ -95,6 +97,7 @@ export class Window {
     this.gate.check()
     if (outcome === 'lost') return
     this.movedAtMs = timers.now()
+    if (outcome !== 'written') this.respondedAtMs = this.movedAtMs
     this.#delivered += transfer.bytes
     const tookMs = Math.max(1, timers.elapsed() - transfer.startMs)
     if (outcome !== 'written' && (transfer.isUnqueued || tookMs < this.roundTripMs)) this.roundTripMs = tookMs

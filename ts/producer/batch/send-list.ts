@@ -37,7 +37,7 @@ export async function sendList<Body>(
   maxBytes: number
 ): Promise<SendResult[]> {
   const list = given.some(hasJobFields) ? await sending.jobFields.forBatches(given, args) : given
-  const { table, instance } = sending.context
+  const { table, sender } = sending.context
   const { topic } = list[0]!
   const isLite = list.some(hasLiteTopic)
   const needsRoute = !isLite && args.mq === undefined && list.some(hasDestination)
@@ -70,7 +70,7 @@ export async function sendList<Body>(
     return Promise.all(Array.from({ length: Math.min(own.length, MAX_DESTINATIONS_AT_ONCE) }, work))
   }
   // A failure stops the whole list, so the masters that are away come last.
-  const names = groupBy(byBroker.keys(), name => name !== undefined && instance.isMasterAway(name))
+  const names = groupBy(byBroker.keys(), name => name !== undefined && sender.isAway(name))
   for (const isAway of [false, true]) await Promise.all(names.get(isAway)?.map(sendToBroker) ?? [])
 
   if (progress.failure === undefined) return results

@@ -1,5 +1,5 @@
 import { asRocketMQError } from '../../errors.js'
-import { timers } from '../../timers.js'
+import { waitAtMost } from '../../timers.js'
 import type { ProducerContext } from './context.js'
 
 /**
@@ -21,8 +21,5 @@ export async function registerWithBrokers(
       if (!asRocketMQError(error).outage) throw error
     })
   }
-  let timer: NodeJS.Timeout | undefined
-  const waitedEnough = new Promise(resolve => (timer = timers.setTimeout(resolve, maxWaitMs)))
-  await Promise.race([instance.sendHeartbeatToAllBrokers(), waitedEnough])
-  timers.clearTimeout(timer)
+  await waitAtMost(maxWaitMs, instance.sendHeartbeatToAllBrokers())
 }

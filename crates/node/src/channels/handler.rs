@@ -181,8 +181,8 @@ impl ChannelHandler for Handler {
         self.completions.lock().closed(address, reason);
     }
 
-    fn health_changed(&self, address: &str, fault: Option<&str>) {
-        self.completions.lock().health(address, fault.unwrap_or_default());
+    fn health_changed(&self, address: &str, fault: Option<&Failure>) {
+        self.completions.lock().health(address, fault);
     }
 
     fn panicked(&self, reason: String) {

@@ -40,7 +40,7 @@ impl<H: ChannelHandler> Channel<H> {
                 let mut state = self.state.lock();
                 state.phase = Phase::Idle;
                 let failure = self.cannot_connect(&cause);
-                self.note_health(Some(&failure.message));
+                self.note_health(Some(&failure));
                 return self.fail_queued(&mut state, &failure, |_| true);
             }
         };

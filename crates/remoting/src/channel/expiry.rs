@@ -7,7 +7,7 @@ use super::check::Suspicion;
 use super::terms::{Subqueue, Terms, Timing};
 use super::wire::{InFlight, Wire};
 use super::{Channel, Phase, State};
-use crate::channel_handler::{Awaited, ChannelHandler, Failure, Timeout};
+use crate::channel_handler::{Awaited, ChannelHandler, Failure, FailureKind, Timeout};
 
 /// One look at the requests of a channel.
 struct Sweep {
@@ -56,7 +56,7 @@ impl<H: ChannelHandler> Channel<H> {
     fn judge_silence(&self, wire: &Wire<H::Pending>, has_timed_out: bool, sweep: &mut Sweep) -> bool {
         let in_flight = wire.in_flight.lock();
         if has_timed_out || in_flight.overdue_at_ms().is_some_and(|at_ms| sweep.is_due(at_ms)) {
-            self.note_health(Some(&format!("no response from {}", self.address)));
+            self.note_health(Some(&self.failure(FailureKind::TimedOut, format!("no response from {}", self.address))));
         }
         has_timed_out && !in_flight.tolerates_silence(sweep.now_ms)
     }

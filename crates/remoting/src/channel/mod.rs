@@ -40,7 +40,7 @@ pub struct Channel<H: ChannelHandler> {
     /// is taken after this one.
     state: Mutex<State<H>>,
     /// What the handler was last told of the server. It outlasts connections.
-    is_sick: Mutex<bool>,
+    sickness: Mutex<Option<FailureKind>>,
 }
 
 struct State<H: ChannelHandler> {
@@ -84,7 +84,7 @@ impl<H: ChannelHandler> Channel<H> {
             buffers: Buffers::default(),
             postponed_leave: None,
         };
-        Self { address: address.to_owned(), shared, state: Mutex::new(state), is_sick: Mutex::new(false) }
+        Self { address: address.to_owned(), shared, state: Mutex::new(state), sickness: Mutex::new(None) }
     }
 
     /// `host:port` as given.
