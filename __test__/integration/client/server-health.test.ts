@@ -6,6 +6,7 @@ import { MessageQueue } from '../../../ts/message/message-queue.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { OUTAGE, allow } from '../../support/background-errors.js'
 import { FakeCluster, FakeServer, stored } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
@@ -47,25 +48,68 @@ async function twoMasters(t: TestContext, options: Partial<ProducerOptions> = {}
   return { cluster, b, producer, send }
 }
 
+/** Returns all the sends that it has made. */
+async function sendUntilAvoided(cluster: FakeCluster, send: () => Promise<string>): Promise<Promise<string>[]> {
+  const sends: Promise<string>[] = []
+  await until('a gets a whole round', async () => {
+    const before = cluster.sends.length
+    const round = [send(), send(), send(), send()]
+    sends.push(...round)
+    await Promise.race(round)
+    return cluster.sends.length - before >= round.length
+  })
+  return sends
+}
+
 describe('a sick master', { concurrency: true }, () => {
   for (const sendLatencyFaultEnable of [false, true]) {
     it(`is avoided before its sends time out, sendLatencyFaultEnable ${sendLatencyFaultEnable}`, async t => {
       const tolerant = { sendLatencyFaultEnable, latencyMax: [60_000], notAvailableDuration: [1] }
       const { cluster, b, send } = await twoMasters(t, { sendMsgTimeout: 60_000, ...tolerant })
       b.pause()
-      const sends: Promise<string>[] = []
-      await until('a gets a whole round', async () => {
-        const before = cluster.sends.length
-        const round = [send(), send(), send(), send()]
-        sends.push(...round)
-        await Promise.race(round)
-        return cluster.sends.length - before >= round.length
-      })
+      const sends = await sendUntilAvoided(cluster, send)
       b.resume()
       assert.ok((await Promise.all(sends)).includes('b'), 'its sends have waited for it')
       await until('b is used again', async () => (await send()) === 'b')
     })
   }
+
+  it('gets a send that is tied to it only when it responds again', async t => {
+    const { cluster, b, producer, send } = await twoMasters(t, { sendMsgTimeout: 60_000 })
+    b.pause()
+    const earlier = await sendUntilAvoided(cluster, send)
+    const onB = new MessageQueue('T', 'b', 0)
+    await assert.rejects(producer.send({ topic: 'T', body: 'b' }, onB, 200), { mayBeStored: false })
+    const held = producer.send({ topic: 'T', body: 'b' }, onB)
+    b.resume()
+    await Promise.all([held, ...earlier])
+  })
+
+  it('is one whose sends time out, although it responds to all else', async t => {
+    let swallows = false
+    await using b = await FakeServer.start((request, socket) => {
+      if (!swallows || request.code !== RequestCode.SEND_MESSAGE_V2) socket.write(stored(request))
+    })
+    await using cluster = await FakeCluster.start('a')
+    cluster.addresses.set('b', b.address)
+    const options = { producerGroup: 'pg', autoBatch: false, sendMsgTimeout: 1_500, onError: allow(OUTAGE) }
+    const producer = new Producer({ namesrvAddr: cluster.nameServerAddress, ...options })
+    await producer.start()
+    t.after(() => producer.shutdown())
+    const sendToB = () => producer.send({ topic: 'T', body: 'b' }, new MessageQueue('T', 'b', 0))
+    await until('b stores', sendToB)
+    swallows = true
+    await until(
+      'a send is held',
+      async () => {
+        const results = await Promise.allSettled([sendToB(), sendToB()])
+        return results.some(each => each.status === 'rejected' && /lets its sends time out/.test(each.reason.message))
+      },
+      { timeoutMs: 20_000 }
+    )
+    swallows = false
+    await until('b stores again', sendToB)
+  })
 
   it('is avoided by a producer that sends only one-way', async t => {
     const { cluster, b, producer } = await twoMasters(t, { onError: allow(OUTAGE, /one-way send/) })

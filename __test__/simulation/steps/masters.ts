@@ -25,19 +25,16 @@ const MIN_ABSENCE_MS = 4500
 interface Fault {
   /** The master that serves nobody meanwhile. */
   readonly away?: Machine
-  /** The name of a master that refuses a part of its sends, so that those may take long. */
-  readonly busy?: string
   /** An operator changes the writable queues, which moves keys by design. */
   readonly movesKeys?: boolean
   begin(): Promise<unknown> | void
   end?(): Promise<unknown> | void
 }
 
-function allowanceOf({ away, busy, movesKeys }: Fault): Allowance {
-  const sick = away?.name ?? busy
+function allowanceOf({ away, movesKeys }: Fault): Allowance {
   return ({ key }) => {
-    if (key === undefined) return sick === undefined ? 0 : SETBACKS_UNTIL_AVOIDED
-    if (key.queue.brokerName === sick) return Infinity
+    if (key === undefined) return away === undefined ? 0 : SETBACKS_UNTIL_AVOIDED
+    if (key.queue.brokerName === away?.name) return Infinity
     return movesKeys ? SETBACKS_UNTIL_REFRESHED : 0
   }
 }
@@ -160,7 +157,7 @@ export const MASTERS_STEPS = {
   /** It is not away, so its own keys have to keep flowing too. */
   busyMaster: faultStep(4, ({ masters }, index) => {
     const front = pick(masters.apacheFronts, index)!
-    return { busy: front.name, begin: () => void (front.isBusy = true), end: () => void (front.isBusy = false) }
+    return { begin: () => void (front.isBusy = true), end: () => void (front.isBusy = false) }
   }),
 
   readOnlyMaster: faultStep(2, ({ admin, cluster, wait }, index) => {

@@ -173,9 +173,9 @@ describe('a send that may move', () => {
     assert.ok(!brokers.attempts.includes('b'))
   })
 
-  it('is sent although all masters are sick, which get one probe each', async t => {
+  it('is sent although all masters have refused connections, which get one probe each', async t => {
     const { remoting, producer, settled } = await setUp(t)
-    for (const name of ['a', 'b']) remoting.healthHandler(`${name}:10911`, 'silent')
+    for (const name of ['a', 'b']) remoting.healthHandler(`${name}:10911`, 'refused')
     t.mock.timers.tick(1000)
     await settled(producer.send(MESSAGE))
     assert.equal(remoting.requestsOf(RequestCode.UNREGISTER_CLIENT).length, 2)

@@ -276,7 +276,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     else if (this.#isStalled()) this.#onTimeout()
     else if (this.#stage === 'route') this.#routeFound(failure)
     else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode, this.#attempts!))
-    else if (this.#isHeld) this.onFailed(this.#sender.instance.sendHealth.errorOf(this.address!), 'notSent')
+    else if (this.#isHeld) this.#failHeld()
     else if (failure === undefined) this.#attempt()
     else this.onFailed(failure, 'notSent')
   }
@@ -689,6 +689,12 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
       const isListed = this.#isListed(content)
       if (isListed || this.#takeTurn(content)) this.#transmit(content, isListed)
     })
+  }
+
+  /** In place of an attempt. */
+  #failHeld(): void {
+    this.#attemptStartMs = timers.now()
+    this.onFailed(this.#sender.instance.sendHealth.errorOf(this.address!), 'notSent')
   }
 
   #guarded(attempt: () => void): void {

@@ -2,13 +2,15 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { timers } from '../../timers.js'
+import { timers, waitAtMost } from '../../timers.js'
 
 /**
  * How often locks are renewed: twice as often as in Java (`impl/consumer/ProcessQueue.java#REBALANCE_LOCK_INTERVAL`),
  * because the response may wait behind a full pull of every queue when a link slows down.
  */
 const RENEW_MS = 10_000
+/** The time for the last unlock to reach the socket of a silent master, which reads it when it wakes. */
+const SILENT_UNLOCK_MS = 300
 /** The retry delay for a broker that did not respond. */
 const RETRY_MS = 1_000
 /**
@@ -208,7 +210,9 @@ export class QueueLocks {
     const mqs = [...held, ...this.#unsure.values(), ...this.#stillLocked()]
     this.#held.clear()
     this.#released.clear()
-    await this.#unlock(mqs)
+    const isSilent = (mq: MessageQueue): boolean => this.#instance.health.isSilent(this.#masterOf(mq) ?? '')
+    const atSilent = waitAtMost(SILENT_UNLOCK_MS, this.#unlock(mqs.filter(isSilent)))
+    await Promise.all([this.#unlock(mqs.filter(mq => !isSilent(mq))), atSilent])
   }
 
   #startBatch(): Batch {
