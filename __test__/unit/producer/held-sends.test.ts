@@ -255,9 +255,7 @@ describe('beside a master that is frozen without anybody knowing', () => {
     it(`a shutdown waits for it only if it has got one-way sends: ${hasOneways}`, async t => {
       const { remoting, producer } = await setUp(t)
       if (hasOneways) await producer.sendOneway(plain('x'), ON_B)
-      remoting.answers.set(RequestCode.UNREGISTER_CLIENT, ({ address }) =>
-        address === B ? responseAfter(2_000) : {}
-      )
+      remoting.answers.set(RequestCode.UNREGISTER_CLIENT, ({ address }) => (address === B ? responseAfter(2_000) : {}))
       const ended = producer.shutdown()
       await pass(t, 500)
       assert.equal(remoting.closed, !hasOneways)
