@@ -101,7 +101,11 @@ export class ServerHealth {
     await waitAtMost(STRAGGLER_MS, Promise.all(awaited))
   }
 
-  /** Resolves when a sick server has responded to a probe; undefined for a healthy one. @throws the errors of a request */
+  /**
+   * Resolves when a sick server has responded to a probe. Undefined for a healthy one.
+   *
+   * @throws the errors of a request
+   */
   recovery(address: string): Promise<unknown> | undefined {
     const sickness = this.#sick.get(address)
     return sickness && this.#probe(address, sickness, this.#probeTimeoutMs)
