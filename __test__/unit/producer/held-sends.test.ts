@@ -179,20 +179,30 @@ describe('a master that responds to everything but sends', () => {
   })
 
   for (const [kind, message] of Object.entries({ 'with a key': keyed, 'without a key': plain })) {
-    it(`recovers as the only master, also if it stays slow: sends ${kind}`, async t => {
+    it(`recovers as the only master: sends ${kind}`, async t => {
       const { producer, b, swallow } = await setUp(t, { autoBatch: false }, { b: 1 })
       await swallow()
       await pass(t, 5_000, () => errorOf(producer.send(message('x'))))
       assert.equal(b.bodies.length, 2)
-      b.latencyMs = 1_200
-      await pass(t, 3_000, () => errorOf(producer.send(message('x'))))
       b.latencyMs = 0
-      await pass(t, 1_300)
+      await pass(t, 3_000)
       b.bodies = []
       await Promise.all([producer.send(message('1')), producer.send(message('2'))])
       assert.deepEqual(b.bodies, ['1', '2'])
     })
   }
+
+  it('recovers if it stays slow, although each trial is about to time out', async t => {
+    const { producer, b, swallow } = await setUp(t, {}, { b: 1 })
+    await swallow()
+    const sends: Promise<unknown>[] = []
+    const send = () => sends.push(errorOf(producer.send(plain('x'), ON_B)))
+    await pass(t, 5_000, send)
+    b.latencyMs = 1_200
+    await pass(t, 10_000, send)
+    await pass(t, 3_000)
+    assert.equal(await sends.at(-1), undefined)
+  })
 
   it('recovers by a one-way send', async t => {
     const { producer, b, swallow, remoting } = await setUp(t, {}, { b: 1 })
@@ -263,6 +273,16 @@ describe('beside a master that is frozen without anybody knowing', () => {
       await ended
     })
   }
+})
+
+it("a new producer's first sends are spread over masters that respond one after the other", async t => {
+  mockTimers(t)
+  const { remoting, producer } = await newProducer({}, { a: 1, b: 1 })
+  t.after(() => producer.shutdown())
+  remoting.answers.set(RequestCode.HEART_BEAT, ({ address }) => (address === B ? responseAfter(STEP_MS) : {}))
+  const sent = Promise.all([1, 2, 3, 4].map(() => producer.send(plain('x'))))
+  await pass(t, STEP_MS)
+  assert.deepEqual((await sent).map(({ messageQueue }) => messageQueue.brokerName).toSorted(), ['a', 'a', 'b', 'b'])
 })
 
 it('a silent broker gets no heartbeat until it has responded to a probe', async t => {
