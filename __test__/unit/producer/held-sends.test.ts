@@ -192,6 +192,14 @@ describe('a master that responds to everything but sends', () => {
     })
   }
 
+  it('fails no send that another master can take, although that is its trial', async t => {
+    const { producer, b, swallow } = await setUp(t)
+    await swallow()
+    const sent = Promise.all([producer.send(plain('x')), producer.send(plain('x'))])
+    await pass(t, 1_000)
+    assert.deepEqual([b.bodies, (await sent).map(({ messageQueue }) => messageQueue.brokerName)], [['x'], ['a', 'a']])
+  })
+
   it('recovers if it stays slow, although each trial is about to time out', async t => {
     const { producer, b, swallow } = await setUp(t, {}, { b: 1 })
     await swallow()

@@ -72,10 +72,13 @@ export class Destination {
   /** Whether only plain masters that take no sends could take it, while the producer's other masters work. */
   get isLeftBehind(): boolean {
     const sender = this.#sender
-    const { topic } = this.mq!
     if (!this.#isFailing(this.mq!) || sender.instance.masters.failsOver(this.brokerName)) return false
-    if (sender.table.get(topic)?.messageQueues.some(mq => this.#isWorkingElsewhere(mq))) return !this.mayMove
-    return sender.usesBrokerWithout(topic)
+    return this.#topicWorksElsewhere ? !this.mayMove : sender.usesBrokerWithout(this.mq!.topic)
+  }
+
+  /** Whether another master that works could take it after an attempt without a response. */
+  get hasAlternative(): boolean {
+    return this.mayMove && !this.#sender.instance.masters.failsOver(this.brokerName) && this.#topicWorksElsewhere
   }
 
   /**
@@ -116,8 +119,10 @@ export class Destination {
     return this.#sender.isAway(table.brokerNameOf(mq)) || sendQueues.of(mq).isFailing
   }
 
-  #isWorkingElsewhere(mq: MessageQueue): boolean {
-    return this.#sender.table.brokerNameOf(mq) !== this.brokerName && !this.#isFailing(mq)
+  get #topicWorksElsewhere(): boolean {
+    const { table } = this.#sender
+    const queues = table.get(this.mq!.topic)?.messageQueues ?? []
+    return queues.some(mq => table.brokerNameOf(mq) !== this.brokerName && !this.#isFailing(mq))
   }
 
   /** @param home the broker of its deduplication ids */

@@ -73,6 +73,8 @@ const CLOCK_DIFFERENCE_MS = 2
 const RATE_PERIOD_MS = 1_000
 /** A compressed send is overdue once it has waited for its key for this share of its timeout. */
 const OVERDUE_SHARE = 1 / 3
+/** A send that another master could take must not fail for being the trial of a stuck one. */
+const BRIEF_TRIAL_SHARE = 1 / 3
 
 /**
  * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any send queue.
@@ -464,6 +466,11 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     return this.#deadline.totalMs > this.#deadline.timeoutMs * OVERDUE_SHARE && this.#needsTurn
   }
 
+  get #hasRetryElsewhere(): boolean {
+    const retriesUsed = this.#attempts?.retriesUsed ?? 0
+    return retriesUsed < configuredRetries(this.#sender.settings, this.mode) && this.#place.hasAlternative
+  }
+
   get #goesAlone(): boolean {
     return this.#refusedIn !== undefined && this.#refusedIn.brokerName === this.#place.brokerName
   }
@@ -764,14 +771,16 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.#hasIdleTimeout && this.#attempts === undefined) deadline.renew()
     const untilDeadlineMs = Math.max(1, deadline.beginAttempt())
     const leftMs = this.#hasIdleTimeout ? deadline.timeoutMs : untilDeadlineMs
+    const isBrief = this.#isTrial && this.#hasRetryElsewhere
     const neededMs = this.#isTrial ? usualTimeMs(this.#sender.settings) : MIN_PROBE_MS
-    const outlivesSend = (this.#isProbe || this.#isTrial) && !this.isBulk && leftMs < neededMs
+    const outlivesSend = (this.#isProbe || this.#isTrial) && !isBrief && !this.isBulk && leftMs < neededMs
     const timeoutMs = outlivesSend ? neededMs : leftMs
     if (outlivesSend) this.#watch()
     else deadline.unwatch()
     this.#attemptStartMs = timers.now()
     this.#firstAttemptMs ??= this.#attemptStartMs
-    const requestMs = this.#attemptTimeoutMs(timeoutMs)
+    const briefMs = Math.ceil(Math.min(timeoutMs, neededMs) * BRIEF_TRIAL_SHARE)
+    const requestMs = this.#attemptTimeoutMs(isBrief ? briefMs : timeoutMs)
     return { recipient: this, content, plan: this.#plan, mode, place: this.#place, serial, timeoutMs, requestMs }
   }
 
