@@ -125,14 +125,14 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
 
   /**
    * A timeout at each commit would keep the application from the other masters' messages. So the offsets for a master
-   * that is known to be sick are left to the periodic write.
+   * that is known to be silent are left to the periodic write.
    */
   override async commitPromptly(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
     const { routes, health } = this.#instance
     if (health.areAllHealthy) return this.commit(queueKeys)
     const left = this.entriesOf(queueKeys).flatMap(entry => {
       const address = routes.masterAddress(routes.brokerNameOf(entry.mq))
-      return address !== undefined && health.isSick(address) ? [{ entry, address }] : []
+      return address !== undefined && health.isSilent(address) ? [{ entry, address }] : []
     })
     const leftKeys = new Set(left.map(({ entry }) => entry.mq.key))
     const ignored = await this.commit(new Set([...queueKeys].filter(key => !leftKeys.has(key))))

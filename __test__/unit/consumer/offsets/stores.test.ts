@@ -53,7 +53,7 @@ it("an application's commit does not wait for a master that is sick, and stores 
   const [onB, addressOfB] = [new MessageQueue('T', 'b', 0), instance.routes.masterAddress('b')!]
   const keys = new Set([MQ.key, onB.key])
   for (const mq of [MQ, onB]) store.update(mq, 9, false)
-  instance.health.note(addressOfB, 'b is silent')
+  instance.health.note(addressOfB, 'b is silent', true)
   await assert.rejects(store.commitPromptly(keys), /b is silent/)
   assert.deepEqual([store.isStored(MQ), store.isStored(onB)], [true, false])
   await store.flush(keys)
