@@ -36,8 +36,6 @@ const SILENCE_KNOWN_MS = 9_000
 export interface Fault {
   /** The master that serves nobody meanwhile. */
   readonly away?: Machine
-  /** The name of a master that refuses a part of its sends, so that those may take long. */
-  readonly busy?: string
   /** The name of a master that responds to everything but sends. */
   readonly deaf?: string
   /** The name of a master whose connections end. */
@@ -48,8 +46,8 @@ export interface Fault {
   end?(): Promise<unknown> | void
 }
 
-function allowanceOf({ away, busy, deaf, movesKeys }: Fault): Allowance {
-  const sick = away?.name ?? deaf ?? busy
+function allowanceOf({ away, deaf, movesKeys }: Fault): Allowance {
+  const sick = away?.name ?? deaf
   return ({ key }) => {
     if (key === undefined) return sick === undefined ? 0 : SETBACKS_UNTIL_AVOIDED
     if (key.queue.brokerName === sick) return Infinity

@@ -93,7 +93,7 @@ export const MASTERS_STEPS = {
   /** It is not away, so its own keys have to keep flowing too. */
   busyMaster: faultStep(4, ({ masters }, index) => {
     const front = pick(masters.apacheFronts, index)!
-    return { busy: front.name, begin: () => void (front.isBusy = true), end: () => void (front.isBusy = false) }
+    return { begin: () => void (front.isBusy = true), end: () => void (front.isBusy = false) }
   }),
 
   readOnlyMaster: faultStep(2, ({ admin, cluster, wait }, index) => {
