@@ -11,6 +11,8 @@ allowInFile(OUTAGE, NOT_FOUND)
 const isOnB = ({ topic, brokerName }: MessageQueue): boolean => topic === 'Orders' && brokerName === 'b'
 const namesOf = (queues: readonly MessageQueue[]): string =>
   queues.flatMap(({ topic, brokerName, queueId }) => (topic === 'Orders' ? brokerName + queueId : [])).join()
+const has = (member: PushConsumer, names: string) =>
+  until(`its queues are "${names}"`, () => namesOf(member.assignedMessageQueues) === names)
 
 for (const orderly of [false, true]) {
   it(`a consumer goes on where it was, although it could not store that: orderly ${orderly}`, async t => {
@@ -73,8 +75,6 @@ it('a restart moves no queue of the other master, also if a member joins meanwhi
     await consumer.start()
     return consumer
   }
-  const has = (member: PushConsumer, names: string) =>
-    until(`its queues are "${names}"`, () => namesOf(member.assignedMessageQueues) === names)
   await using first = await join('m1')
   await using second = await join('m2')
   await Promise.all([has(first, 'a0,a1'), has(second, 'b0,b1')])
