@@ -9,7 +9,8 @@ import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 
 withEndlessSlices()
 
-const [A, B] = ['a:10911', 'b:10911']
+const A = 'a:10911'
+const B = 'b:10911'
 
 /** The first of two members, on Apache's masters `a` and `b` with two queues each. */
 class Member {
@@ -147,7 +148,7 @@ describe('the list of members', () => {
     await using member = await Member.start(t)
     const reported = () => member.reports.filter(report => report.includes('has the same id')).length
     member.remoting.closeHandler(A, 'it does not respond')
-    member.others.set(A, [member.consumer.clientId, 'z'])
+    member.others.set(A, [member.consumer.clientId!, 'z'])
     await member.pass(130_000)
     assert.equal(reported(), 0)
     await member.pass(45_000)
