@@ -23,7 +23,6 @@ interface Gap {
   /** Undefined if this client has never seen the master. */
   readonly broker: BrokerData | undefined
   sinceMs: number
-  isKnownToAll: boolean
   /** For the moment at which it becomes overdue, and then for its retirement. */
   timer?: NodeJS.Timeout
 }
@@ -77,7 +76,7 @@ export class AbsentMasters {
     findings?: ReadonlyMap<string, Finding>
   ): void {
     const nowMs = timers.now()
-    const fresh = { state: 'responds', sinceMs: nowMs, isKnownToAll: false } as const
+    const fresh = { state: 'responds', sinceMs: nowMs } as const
     for (const broker of mastersIn(before)) {
       const queues = before!.queueDatas.find(({ brokerName }) => brokerName === broker.brokerName)
       if (queues !== undefined && !hasMaster(found, broker.brokerName)) this.#open(topic, { ...fresh, queues, broker })
@@ -98,14 +97,14 @@ export class AbsentMasters {
     const nowMs = timers.now()
     const absent: AbsentMaster[] = []
     let result = route
-    for (const { state, queues, broker, sinceMs, isKnownToAll } of gaps) {
+    for (const { state, queues, broker, sinceMs } of gaps) {
       const absentMs = nowMs - sinceMs
       const isOverdue = absentMs >= MAX_ABSENCE_MS
       if (state === 'responds' && !isOverdue) result = withMaster(result, broker!, queues)
       else if (state === 'responds') result = withoutBroker(result, queues.brokerName)
       // A master can be elected without a lookup.
       if (state === 'lost the topic' || hasMaster(result, queues.brokerName)) continue
-      absent.push({ queues, absentMs, isOverdue, isKnownToAll })
+      absent.push({ queues, absentMs, isOverdue })
     }
     absent.sort((a, b) => byBrokerName(a.queues, b.queues))
     return { ...result, absent: absent.length === 0 ? undefined : absent }
@@ -152,7 +151,6 @@ export class AbsentMasters {
 
   #update(topic: string, gap: Gap, state: Gap['state'], told: AbsentMaster | undefined): void {
     gap.state = told !== undefined && state === 'lost the topic' ? 'away' : state
-    gap.isKnownToAll = told !== undefined
     if (told !== undefined) {
       gap.queues = told.queues
       // The name server's clock decides, so that all clients move a key at the same moment, and none moves it back.

@@ -45,8 +45,6 @@ export interface AbsentMaster {
   readonly absentMs: number
   /** Whether that is 35 seconds or more, after which its ordering keys move to the other masters. */
   readonly isOverdue: boolean
-  /** Whether the name server tells of it, as this package's does. Otherwise only clients that saw it leave know. */
-  readonly isKnownToAll: boolean
 }
 
 /** The brokers and queues of a topic (`remoting/protocol/route/TopicRouteData.java`). */
@@ -144,8 +142,7 @@ function parseAbsentMaster(value: unknown): AbsentMaster {
   return {
     queues: parseQueueData(data['queueData']),
     absentMs,
-    isOverdue: absentMs >= MAX_ABSENCE_MS,
-    isKnownToAll: true
+    isOverdue: absentMs >= MAX_ABSENCE_MS
   }
 }
 
@@ -226,7 +223,7 @@ function comparable(route: TopicRouteData): string {
     brokerAddrs: [...data.brokerAddrs].sort((a, b) => a[0] - b[0])
   }))
   const logical = route.logicalQueues?.map(queues => ({ ...queues, brokers: [...queues.brokers] }))
-  const absent = route.absent?.map(({ queues, isOverdue, isKnownToAll }) => [queues, isOverdue, isKnownToAll])
+  const absent = route.absent?.map(({ queues, isOverdue }) => [queues, isOverdue])
   const groups = [...(route.replicaGroups ?? [])]
   return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical, groups, absent])
 }

@@ -1,4 +1,4 @@
-import { Producer, type PushConsumer, TransactionProducer } from '../../../ts/index.js'
+import { Producer, type PushConsumer, type QueueHealth, TransactionProducer } from '../../../ts/index.js'
 import { idOfBody } from '../model/body.js'
 import { TOPICS } from '../model/model.js'
 import type { World } from '../world.js'
@@ -51,6 +51,15 @@ export class Service {
     const { namesrvAddr, clientIP, instanceName, onError } = clientOptions(this.world.cluster, this.world.trace, name)
     const pollsOften = this.#pollsOften && name !== 'second'
     return { namesrvAddr, clientIP, instanceName, onError, ...(pollsOften && { pollNameServerInterval: 500 }) }
+  }
+
+  /** What its members say about their queues. */
+  async describe(): Promise<string> {
+    const reports = await Promise.all(this.#members.map(member => member.health()))
+    const queues = reports.flatMap(({ queues: all }) => all).filter(({ lag }) => lag !== 0)
+    const describe = ({ messageQueue, lag, waitsFor, error }: QueueHealth) =>
+      `${messageQueue.key} has a lag of ${lag}, waits for ${waitsFor}, and has the error ${error?.message}`
+    return queues.map(describe).join('\n')
   }
 
   async stop(): Promise<void> {

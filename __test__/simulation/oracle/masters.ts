@@ -27,11 +27,11 @@ const RECEIVE_MS = 15_000
 
 export function serviceReceives({ masters, service, wait }: World, messages: readonly SentMessage[]): Promise<void> {
   const began = performance.now()
-  return wait.until('delivered', 0, () => {
+  return wait.until('delivered', 0, async () => {
     const missing = messages.find(({ id }) => !service.group.received.has(id))
     if (missing === undefined) return ''
     const isLate = performance.now() - began > RECEIVE_MS && !masters.stoodStillSince(began)
-    if (isLate) throw new Violation('isolated', `the service still lacks ${missing}`)
+    if (isLate) throw new Violation('isolated', `the service still lacks ${missing}\n${await service.describe()}`)
     return `the service lacks ${missing}`
   })
 }

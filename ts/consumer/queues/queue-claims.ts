@@ -49,6 +49,8 @@ export class QueueClaims {
   readonly #finishing = new Map<string, MessageQueue>()
   /** The queues that need a release, because a request for them has or may have succeeded. */
   readonly #requested = new Map<string, MessageQueue>()
+  /** Those whose release has not reached their master. A frozen one grants the claim when it wakes, and keeps it. */
+  readonly #unreleased = new Map<string, MessageQueue>()
   /** By queue key, the broker that has granted the claim on its present connection. */
   readonly #grantedAt = new Map<string, string>()
   readonly #refused = new Set<string>()
@@ -130,8 +132,9 @@ export class QueueClaims {
     this.renewLater()
   }
 
-  /** Repeats the claims on the queues that are being finished, and replaces those that have ended. */
+  /** Repeats the claims on the queues that are being finished, replaces those that have ended, and catches up on releases. */
   renew(): void {
+    this.#releaseAgain()
     const unclaimed = [...this.#reading.values()].filter(mq => this.lasts(mq) !== false && !this.holds(mq))
     const due = [...this.#finishing.values(), ...unclaimed]
     for (const mq of due) if (this.lasts(mq) !== undefined) void this.#request('claiming', mq)
@@ -152,8 +155,14 @@ export class QueueClaims {
   async close(): Promise<void> {
     this.#isClosed = true
     timers.clearTimeout(this.#timer)
+    this.#releaseAgain()
     await Promise.all([...this.#requested.values()].map(mq => this.release(mq)))
     await Promise.all([...this.#lastBatches.values()].map(({ done }) => done))
+  }
+
+  #releaseAgain(): void {
+    const due = [...this.#unreleased.values()].filter(mq => this.lasts(mq) !== undefined)
+    for (const mq of due) void this.#request('releasing', mq)
   }
 
   #isGranted(mq: MessageQueue): boolean {
@@ -168,6 +177,7 @@ export class QueueClaims {
   #request(action: Batch['action'], mq: MessageQueue): Promise<void> {
     if (action === 'claiming' && this.#isClosed) return Promise.resolve()
     if (action === 'claiming') this.#requested.set(mq.key, mq)
+    this.#unreleased.delete(mq.key)
     const brokerName = this.#instance.routes.brokerNameOf(mq)
     const last = this.#lastBatches.get(brokerName)
     const batch = last?.action === action && !last.isSent ? last : this.#startBatch(action, brokerName, last)
@@ -190,11 +200,12 @@ export class QueueClaims {
     try {
       // The pulls and commits of these queues report the outage, and a further timeout would only delay them.
       const place = instance.isMasterAway(brokerName) ? undefined : this.#placeAt(instance.requireMaster(brokerName))
-      if (place === undefined) return this.#forgetRefusals(queues)
+      if (place === undefined) return this.#missed(batch)
       if (batch.action === 'claiming') await this.#claimAt(place, queues)
       else await this.#unlock(place, instance.clientId, queues)
     } catch (error) {
-      this.#forgetRefusals(queues)
+      if (error instanceof BrokerError) this.#forgetRefusals(queues)
+      else this.#missed(batch)
       const doing = `${batch.action} ${queues.length} queues of broker ${brokerName} for group ${this.#group}`
       this.#report(toError(error), doing)
     }
@@ -212,6 +223,13 @@ export class QueueClaims {
     if (features?.keepsClaims === true) return { address, as: { consumerGroup: this.#group, claim: true } }
     if (features === undefined || this.#deniedAt.has(address)) return undefined
     return { address, as: { consumerGroup: retryTopicOf(this.#group) } }
+  }
+
+  /** The master has not got a request, or not responded to it. */
+  #missed({ action, queues }: Batch): void {
+    this.#forgetRefusals([...queues.values()])
+    if (action === 'claiming') return
+    for (const [key, mq] of queues) if (!this.#requested.has(key)) this.#unreleased.set(key, mq)
   }
 
   #forgetRefusals(queues: readonly MessageQueue[]): void {

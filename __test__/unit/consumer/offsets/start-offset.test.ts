@@ -54,7 +54,7 @@ describe('a queue of master b without an offset, in a topic with 500 queues on e
     const start = new StartOffset(instance, config, offsets, { retryTopic: '%RETRY%cg', report })
     const route = instance.routes.get('T')!
     const leaveRoute = (isOverdue: boolean): void => {
-      const absent = [{ queues: route.queueDatas[0]!, absentMs: 0, isOverdue, isKnownToAll: true }]
+      const absent = [{ queues: route.queueDatas[0]!, absentMs: 0, isOverdue }]
       instance.routes.put('T', { ...route, queueDatas: route.queueDatas.slice(1), absent })
     }
     return { reports, leaveRoute, find: (queueId: number) => start.find(new MessageQueue('T', 'b', queueId)) }

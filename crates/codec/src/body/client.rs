@@ -94,7 +94,7 @@ pub struct ConsumerData {
 pub struct Allocation {
     /// The name of its strategy.
     pub strategy: String,
-    /// A digest of the queues that it knows, if its strategy divides those of all topics together.
+    /// A digest of the queues that it divides. Earlier releases send one only with the balanced strategy.
     pub queues: String,
     /// It leaves the group's retry queues to the member that the broker names.
     pub yields_retries: bool,
