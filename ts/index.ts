@@ -280,7 +280,7 @@ export type { TopicConfig, TopicSettings } from './admin/topics/topic-settings.j
 export type { QueueEntry, QueueStats, TopicAdmin, TopicStats } from './admin/topics/topics.js'
 export type { ConsumeMessageDirectlyResult, ConsumeStatus, ProcessQueueInfo } from './client/consumer-info.js'
 export { PermName } from './route/topic-route-data.js'
-export type { BrokerData, QueueData, TopicRouteData } from './route/topic-route-data.js'
+export type { AbsentMaster, BrokerData, QueueData, TopicRouteData } from './route/topic-route-data.js'
 
 export { Broker } from './server/broker.js'
 export type { ServerSecurity, ShutdownSummary } from './server/broker.js'
