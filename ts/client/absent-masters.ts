@@ -6,6 +6,8 @@ import { mapPaced } from './paced.js'
 
 const FIRST_PAUSE_MS = 500
 const MAX_PAUSE_MS = 4_000
+/** A slow response makes a departure seem this much later. Beyond that, the master has been back in between. */
+const SAME_DEPARTURE_MS = 5_000
 /**
  * After this time a master counts as retired, here and on our name server. Clients that saw it leave then agree again with
  * those that never heard of it, and only the periodic refresh of the routes finds it.
@@ -153,8 +155,9 @@ export class AbsentMasters {
     gap.state = told !== undefined && state === 'lost the topic' ? 'away' : state
     if (told !== undefined) {
       gap.queues = told.queues
-      // The name server's clock decides, so that all clients move a key at the same moment, and none moves it back.
-      gap.sinceMs = Math.min(gap.sinceMs, timers.now() - told.absentMs)
+      // The name server's clock decides, so that all clients move a key at the same moment.
+      const sinceMs = timers.now() - told.absentMs
+      if (sinceMs < gap.sinceMs || sinceMs > gap.sinceMs + SAME_DEPARTURE_MS) gap.sinceMs = sinceMs
     }
     this.#age(topic, gap)
   }

@@ -8,7 +8,7 @@ const VALID_MS = 60_000
  * Apache's broker lists a connection that it has not seen end for two minutes, and checks that every ten seconds. After
  * a freeze it does so for each connection that this client has opened and closed meanwhile.
  */
-const VALID_AFTER_LOSS_MS = 150_000
+export const STALE_ENTRY_MS = 150_000
 
 /**
  * Detects another process that uses our client id. Brokers list the members of a group by connection
@@ -37,7 +37,7 @@ export class DuplicateIdDetector {
 
   /** A further entry may be this client's own from now on: a frozen broker adds it whenever it wakes. */
   connectionLost(): void {
-    this.#validMs = VALID_AFTER_LOSS_MS
+    this.#validMs = STALE_ENTRY_MS
     this.#sinceMs = undefined
   }
 

@@ -36,7 +36,7 @@ export class EmptyNameServers {
     if (recent !== undefined) return recent.count
     const count = this.#remoting
       .invoke(address, { code: RequestCode.GET_BROKER_CLUSTER_INFO, extFields: {} }, { timeoutMs })
-      .then(response => brokersIn(response)?.size)
+      .then(response => brokersIn(response)?.count)
       .catch(() => undefined)
     this.#probes.set(address, { atMs: nowMs, count })
     // A broker may register at any moment.
@@ -45,11 +45,16 @@ export class EmptyNameServers {
   }
 }
 
-/** The brokers that a name server knows, by name. */
-export type RegisteredBrokers = ReadonlyMap<string, 'master' | 'only slaves'>
+/** What a name server knows of the brokers. */
+export interface RegisteredBrokers {
+  readonly count: number
+  /** The brokers whose topics it knows: those with a master, and on ours also those whose master has just left. */
+  readonly withTopics: ReadonlySet<string>
+}
 
 interface ClusterInfo {
   readonly brokerAddrTable?: Record<string, { readonly brokerAddrs?: object } | null>
+  readonly absentMasters?: readonly string[]
 }
 
 /** The brokers in a response to GET_BROKER_CLUSTER_INFO; undefined if it has no table of them. */
@@ -57,9 +62,10 @@ export function brokersIn({ code, body }: RemotingCommand): RegisteredBrokers | 
   if (code !== ResponseCode.SUCCESS) return undefined
   const info = parseFastJson(body, 'the cluster info') as ClusterInfo | null
   if (!info?.brokerAddrTable) return undefined
-  const brokers = Object.entries(info.brokerAddrTable).map(([name, broker]) => {
-    const hasOnlySlaves = broker?.brokerAddrs !== undefined && !(MASTER_ID in broker.brokerAddrs)
-    return [name, hasOnlySlaves ? 'only slaves' : 'master'] as const
-  })
-  return new Map(brokers)
+  const brokers = Object.entries(info.brokerAddrTable)
+  const masters = brokers.filter(([, broker]) => broker?.brokerAddrs === undefined || MASTER_ID in broker.brokerAddrs)
+  return {
+    count: brokers.length,
+    withTopics: new Set([...masters.map(([name]) => name), ...(info.absentMasters ?? [])])
+  }
 }

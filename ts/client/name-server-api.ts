@@ -109,7 +109,7 @@ export class NameServerApi {
 
   /** Whether no broker is registered; false when the name server gives no result. Never rejects. */
   async knowsNoBroker(options: WaitOptions): Promise<boolean> {
-    return (await this.registeredBrokers(options))?.size === 0
+    return (await this.registeredBrokers(options))?.count === 0
   }
 
   /** Undefined when the name server gives no result, as a proxy does. Never rejects. */

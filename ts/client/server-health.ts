@@ -10,10 +10,13 @@ const PROBE_INTERVAL_MS = 1_000
 const STRAGGLER_MS = 300
 /** A link that takes longer for a probe may be why a send has timed out. */
 const PROMPT_PROBE_MS = 1_000
-/** A stuck master gets one send in this time. Each may fail, or be stored twice. */
-const TRIAL_INTERVAL_MS = 3_000
-/** The first sends to a topic wait at most so long for any of its masters to respond. */
-const MAX_GREETING_MS = 1_000
+/** A stuck master gets one send in this time that another master could take. Each may be stored twice. */
+const AVOIDED_MS = 3_000
+/** A master that has had no trial for this long may have recovered unnoticed. It outlasts the next trial. */
+const HELD_MS = 6_000
+/** A send waits at most this long, and this share of its timeout, for a trial or for the first response of a master. */
+const MAX_WAIT_MS = 1_000
+const WAIT_SHARE = 1 / 3
 
 interface Probed {
   probeAtMs: number
@@ -27,10 +30,21 @@ interface Sickness extends Probed {
   readonly isSilent: boolean
 }
 
+/** What decides whether a send would fail like an earlier one. */
+export interface SendKind {
+  readonly topic: string
+  readonly timeoutMs: number
+}
+
 interface Stuck {
   /** That of its window. Any later response to a send ends this state. */
   readonly respondedAtMs: number
-  trialAtMs: number
+  readonly sinceMs: number
+  /** By topic, the longest timeout that a trial has let pass. Nothing is known about other sends, so they are not held. */
+  readonly timeoutsMs: Map<string, number>
+  /** Until then the last of those trials is recent enough to hold sends. */
+  holdsUntilMs: number
+  lastTrialMs: number
 }
 
 /**
@@ -129,8 +143,9 @@ export class ServerHealth {
  * Which masters get sends, by their addresses. A master is **stuck** if it responds to probes, but lets its sends time
  * out. No probe can show that this is over, so it gets a send as a **trial** now and then.
  *
- * The sends for a silent or stuck master are **held** in the client. One that takes no connection needs no such rule,
- * because its sends cannot leave anyway.
+ * The sends for a silent master are **held** in the client. Those for a stuck one are held once a trial has failed too,
+ * because a master that wakes from a pause also looks stuck. One that takes no connection needs no such rule, because
+ * its sends cannot leave anyway.
  */
 export class SendHealth {
   readonly #instance: ClientInstance
@@ -152,18 +167,28 @@ export class SendHealth {
   /** Whether a send that any master may take should prefer another. */
   isAvoided(address: string | undefined): boolean {
     if (address === undefined) return false
-    return this.#greetings.has(address) || this.#isSick(address) || this.#awaitsTrial(address)
+    if (this.#greetings.has(address) || this.#isSick(address)) return true
+    return timers.now() - (this.#stuckAt(address)?.lastTrialMs ?? -Infinity) < AVOIDED_MS
   }
 
-  /** Whether no send may go to this master, except a trial. */
-  isHeld(address: string | undefined): boolean {
+  /** Whether this master is silent or stuck, so that a send to it may be held, or be a trial. */
+  isInTrouble(address: string | undefined): boolean {
     if (this.#holdsNone || address === undefined) return false
     return this.#isSilent(address) || this.#stuckAt(address) !== undefined
   }
 
-  /** Whether a master that is held may get a trial now. */
-  takesTrial(address: string): boolean {
-    return !this.#isSilent(address) && !this.#awaitsTrial(address)
+  /** Whether {@link holds} is true for some sends to this master. */
+  isHeld(address: string | undefined): boolean {
+    if (this.#holdsNone || address === undefined) return false
+    return this.#isSilent(address) || timers.now() < (this.#stuckAt(address)?.holdsUntilMs ?? 0)
+  }
+
+  /** Whether this send to a master that {@link isHeld} has to wait. Each trial could delay a shutdown by a timeout. */
+  holds(address: string, { topic, timeoutMs }: SendKind, isClosing: boolean): boolean {
+    if (this.#isSilent(address)) return true
+    const stuck = this.#stuckAt(address)
+    if (stuck === undefined || timeoutMs > (stuck.timeoutsMs.get(topic) ?? 0)) return false
+    return isClosing || timers.now() - stuck.lastTrialMs < longestWaitMs(timeoutMs)
   }
 
   /** For a send that is held. */
@@ -175,23 +200,30 @@ export class SendHealth {
   /** A send leaves for this master. Returns whether it is a trial. */
   beginsTrial(address: string): boolean {
     const stuck = this.#stuckAt(address)
-    if (stuck !== undefined) stuck.trialAtMs = timers.now() + TRIAL_INTERVAL_MS
+    if (stuck !== undefined) stuck.lastTrialMs = timers.now()
     return stuck !== undefined
   }
 
   /** Gives new masters a moment to respond, so that the first sends are spread over all of them but a frozen one. */
-  async greeted(addresses: readonly string[]): Promise<void> {
-    if (addresses.length < 2 || !addresses.some(address => this.#greetings.has(address))) return
+  greeted(addresses: readonly string[], timeoutMs: number): Promise<void> | undefined {
+    if (addresses.length < 2 || !addresses.some(address => this.#greetings.has(address))) return undefined
     const greetings = new Map(addresses.map(address => [address, this.#greetings.get(address) ?? SOON]))
-    await waitAtMost(MAX_GREETING_MS, this.#instance.health.withoutStragglers(greetings))
+    return waitAtMost(longestWaitMs(timeoutMs), this.#instance.health.withoutStragglers(greetings))
   }
 
   /**
    * A send has timed out, and this master has long responded to no other. A probe behind the sends tells why: it is
    * late too if the link is slow, or if a quota keeps the broker from reading.
+   *
+   * @param startMs when that send has left
    */
-  async suspect(address: string): Promise<void> {
-    if (this.#suspects.has(address) || this.#stuckAt(address) !== undefined) return
+  async suspect(address: string, { topic, timeoutMs }: SendKind, startMs: number): Promise<void> {
+    const stuck = this.#stuckAt(address)
+    if (stuck !== undefined && startMs >= stuck.sinceMs) {
+      stuck.timeoutsMs.set(topic, Math.max(timeoutMs, stuck.timeoutsMs.get(topic) ?? 0))
+      stuck.holdsUntilMs = timers.now() + Math.max(HELD_MS, 2 * timeoutMs)
+    }
+    if (stuck !== undefined || this.#suspects.has(address)) return
     const { respondedAtMs } = this.#instance.windows.of(address)
     this.#suspects.add(address)
     // The timeout may have closed the connection under the first probe.
@@ -199,7 +231,9 @@ export class SendHealth {
       .catch((error: unknown) => error instanceof ConnectionError && this.#probeIsPrompt(address))
       .catch(() => false)
     this.#suspects.delete(address)
-    if (isPrompt) this.#stuck.set(address, { respondedAtMs, trialAtMs: timers.now() })
+    if (!isPrompt) return
+    const untried = { timeoutsMs: new Map<string, number>(), holdsUntilMs: 0, lastTrialMs: -Infinity }
+    this.#stuck.set(address, { respondedAtMs, sinceMs: timers.now(), ...untried })
   }
 
   get #holdsNone(): boolean {
@@ -214,11 +248,6 @@ export class SendHealth {
   #isSilent(address: string): boolean {
     const instance = this.#instance
     return instance.health.isSilent(address) || instance.health.isSilent(instance.sendAddress(address))
-  }
-
-  #awaitsTrial(address: string): boolean {
-    const stuck = this.#stuckAt(address)
-    return stuck !== undefined && timers.now() < stuck.trialAtMs
   }
 
   #stuckAt(address: string): Stuck | undefined {
@@ -237,4 +266,8 @@ export class SendHealth {
     await instance.remoting.invoke(instance.sendAddress(address), BROKER_PROBE, options)
     return timers.now() - startMs < PROMPT_PROBE_MS
   }
+}
+
+function longestWaitMs(timeoutMs: number): number {
+  return Math.min(MAX_WAIT_MS, timeoutMs * WAIT_SHARE)
 }

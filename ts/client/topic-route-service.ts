@@ -126,18 +126,19 @@ export class TopicRouteService {
     const fuller = overlooked.length === 0 ? undefined : await nameServerApi.findRouteWith(topic, overlooked)
     if (fuller !== undefined) return this.#accept(topic, fuller)
     // Sends wait for the first route without a master that is down, so only a later lookup asks whether it has returned.
-    const isTold = (name: string): boolean => found.absent?.some(({ queues }) => queues.brokerName === name) === true
-    const isInDoubt = overlooked.length > 0 || missing.some(name => !isTold(name) && absentMasters.has(topic, name))
+    const unexplained = missing.filter(name => !isToldOf(found, name))
+    const isInDoubt = overlooked.length > 0 || unexplained.some(name => absentMasters.has(topic, name))
     // A proxy gives no result. It responds in the name of every master, also of one that is down.
     const registered = isInDoubt ? await nameServerApi.registeredBrokers(waitOptions()) : undefined
     if (registered === undefined) return this.#accept(topic, found)
     const findings = new Map<string, Finding>(overlooked.map(name => [name, 'responds']))
-    const withoutTopic = missing.filter(name => registered.get(name) === 'master')
+    const withoutTopic = unexplained.filter(name => registered.withTopics.has(name))
     if (withoutTopic.length === 0) return this.#accept(topic, found, findings)
     // They may have registered only after the first lookup.
     const latest = await nameServerApi.getTopicRoute(topic, waitOptions())
     if (latest === undefined) return undefined
-    for (const name of withoutTopic) if (!hasMaster(latest, name)) findings.set(name, 'lost the topic')
+    for (const name of withoutTopic)
+      if (!hasMaster(latest, name) && !isToldOf(latest, name)) findings.set(name, 'lost the topic')
     return this.#accept(topic, latest, findings)
   }
 
@@ -159,6 +160,10 @@ export class TopicRouteService {
     if (changed) this.#context.changed(topic, route)
     return route
   }
+}
+
+function isToldOf({ absent = [] }: TopicRouteData, brokerName: string): boolean {
+  return absent.some(({ queues }) => queues.brokerName === brokerName)
 }
 
 /** Concurrent calls with one key share one request. */

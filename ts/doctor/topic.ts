@@ -2,7 +2,7 @@ import type { Admin } from '../admin/admin.js'
 import { ClientErrorCode, RouteError } from '../errors.js'
 import { suggestion } from '../options.js'
 import { whyNoQueue } from '../route/no-queue.js'
-import type { TopicRouteData } from '../route/topic-route-data.js'
+import type { AbsentMaster, TopicRouteData } from '../route/topic-route-data.js'
 import { PermName, publishQueues, subscribeQueues } from '../route/topic-route-data.js'
 import { asArgument, counted, exactSpan } from '../format.js'
 import type { Finding } from './finding.js'
@@ -24,6 +24,7 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
       fault(`topic ${topic} has no readable queues`, `rocketmq-native topics update ${asArgument(topic)} --perm rw`)
     )
   }
+  findings.push(...(route.absent ?? []).map(master => absentMaster(topic, master)))
   const halfOpen = route.queueDatas
     .filter(({ perm }) => (perm & PermName.WRITE) === 0)
     .map(({ brokerName }) => brokerName)
@@ -51,6 +52,15 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
   if (route.brokerDatas.length > 1) findings.push(...(await retentionFindings(admin, topic)))
   if (findings.length > 0) return findings
   return [ok(`topic ${topic} has ${counted(writable.length, 'queue')} to write to and ${readable.length} to read`)]
+}
+
+function absentMaster(topic: string, { queues, absentMs, isOverdue }: AbsentMaster): Finding {
+  const consequence = isOverdue ? 'its messages cannot be read' : 'sends with its ordering keys wait for it'
+  const seconds = counted(Math.round(absentMs / 1000), 'second')
+  return warning(
+    `the master of ${queues.brokerName}, which has topic ${topic}, has been away for ${seconds}, so ${consequence}`,
+    'start it, unless it has been retired'
+  )
 }
 
 /** A broker that was stopped during a change of retention, or got the topic later, has another one. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { examineTopic } from '../../../ts/doctor/topic.js'
 import { Admin, NameServer, Producer, startServer } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -30,6 +31,8 @@ it('a producer that starts while a master restarts sends each key to the queue t
 
   await b.shutdown()
   await until('the route lacks it', async () => (await admin.topics.route('Orders')).brokerDatas.length === 1)
+  const findings = await examineTopic(admin, 'Orders')
+  assert.match(JSON.stringify(findings), /the master of b, which has topic Orders, has been away/)
   await using second = new Producer(options)
   await second.start()
   const sends = sendAll(second)

@@ -8,6 +8,10 @@ import { ServiceGroup } from './service-group.js'
 
 export const SERVICE_TOPIC = TOPICS[0]
 
+function describe({ messageQueue, lag, waitsFor, error }: QueueHealth): string {
+  return `${messageQueue.key} has a lag of ${lag}, waits for ${waitsFor}, and has the error ${error?.message}`
+}
+
 /** The clients of an application. They have the default options, because short intervals would hide a stale route. */
 export class Service {
   readonly group: ServiceGroup
@@ -57,8 +61,6 @@ export class Service {
   async describe(): Promise<string> {
     const reports = await Promise.all(this.#members.map(member => member.health()))
     const queues = reports.flatMap(({ queues: all }) => all).filter(({ lag }) => lag !== 0)
-    const describe = ({ messageQueue, lag, waitsFor, error }: QueueHealth) =>
-      `${messageQueue.key} has a lag of ${lag}, waits for ${waitsFor}, and has the error ${error?.message}`
     return queues.map(describe).join('\n')
   }
 

@@ -71,7 +71,7 @@ function installation(t: TestContext, { tellsOfAbsence = false, isProxy = false 
 
   function route(): Buffer {
     const absentMs = Date.now() - b.leftAtMs
-    const isTold = tellsOfAbsence && !b.isRegistered && absentMs < 600_000
+    const isTold = tellsOfAbsence && !b.isRegistered && b.hasTopic && absentMs < 600_000
     const queueData = { brokerName: 'b', perm: 6, readQueueNums: 4, writeQueueNums: 4 }
     const plain = JSON.parse(String(routeBody(listed() as Record<string, number>)))
     return Buffer.from(JSON.stringify({ ...plain, ...(isTold && { absentMasters: [{ absentMs, queueData }] }) }))
@@ -79,7 +79,10 @@ function installation(t: TestContext, { tellsOfAbsence = false, isProxy = false 
 
   function brokers() {
     const brokerAddrTable = { a: {}, c: {}, ...(b.isRegistered && { b: {} }) }
-    return isProxy ? { code: 3, remark: 'not supported' } : { body: Buffer.from(JSON.stringify({ brokerAddrTable })) }
+    const absentMasters = tellsOfAbsence && !b.isRegistered ? ['b'] : []
+    return isProxy
+      ? { code: 3, remark: 'not supported' }
+      : { body: Buffer.from(JSON.stringify({ brokerAddrTable, absentMasters })) }
   }
 
   /** The function that it returns sends each name, and gives its place, or `failed`. */
@@ -175,6 +178,31 @@ for (const field of FIELDS) {
     })
   })
 }
+
+describe('a running producer agrees with a new one', () => {
+  it('after the topic was made again without the absent master', async t => {
+    const { b, leave, startProducer } = installation(t, { tellsOfAbsence: true })
+    const running = await startProducer()
+    await running()
+    leave()
+    await running()
+    b.hasTopic = false
+    await pass(t, 5)
+    assert.deepEqual(await running(), await (await startProducer())())
+  })
+
+  it('after the master was back for a moment between two lookups', async t => {
+    const { leave, startProducer } = installation(t, { tellsOfAbsence: true })
+    const running = await startProducer()
+    const before = await running()
+    leave()
+    await running()
+    await pass(t, 28)
+    leave()
+    await pass(t, 10)
+    assert.deepEqual(await running(), whileAway(before))
+  })
+})
 
 it('the keys of an absent master move after 35 seconds although the name server is down by then', async t => {
   const { nameServer, leave, startProducer } = installation(t)

@@ -182,8 +182,9 @@ describe('a master that responds to everything but sends', () => {
     it(`recovers as the only master: sends ${kind}`, async t => {
       const { producer, b, swallow } = await setUp(t, { autoBatch: false }, { b: 1 })
       await swallow()
+      await swallow()
       await pass(t, 5_000, () => errorOf(producer.send(message('x'))))
-      assert.equal(b.bodies.length, 2)
+      assert.equal(b.bodies.length, message === keyed ? 2 : 5)
       b.latencyMs = 0
       await pass(t, 3_000)
       b.bodies = []
@@ -196,7 +197,7 @@ describe('a master that responds to everything but sends', () => {
     const { producer, b, swallow } = await setUp(t)
     await swallow()
     const sent = Promise.all([producer.send(plain('x')), producer.send(plain('x'))])
-    await pass(t, 1_000)
+    await pass(t, 2_000)
     assert.deepEqual([b.bodies, (await sent).map(({ messageQueue }) => messageQueue.brokerName)], [['x'], ['a', 'a']])
   })
 
@@ -211,6 +212,45 @@ describe('a master that responds to everything but sends', () => {
     await pass(t, 3_000)
     assert.equal(await sends.at(-1), undefined)
   })
+
+  it('gets its share again if it stays slow, but well within the timeout', async t => {
+    const { producer, b, swallow } = await setUp(t)
+    await swallow()
+    b.latencyMs = 1_200
+    const send = () => errorOf(producer.send(plain('x')))
+    await pass(t, 2_000, send)
+    b.bodies = []
+    await pass(t, 1_000, send)
+    assert.equal(b.bodies.length, 5)
+    await pass(t, 2_000)
+  })
+
+  it('holds no send to another topic, and none with a longer timeout', async t => {
+    const { remoting, producer, b, swallow } = await setUp(t, { autoBatch: false }, { b: 1 })
+    remoting.route({ T: { b: 1 }, Other: { b: 1 } })
+    await producer.send({ topic: 'Other', body: 'x' })
+    await swallow()
+    await swallow()
+    void errorOf(producer.send(plain('trial')))
+    void errorOf(producer.send({ topic: 'Other', body: 'other' }))
+    void errorOf(producer.send(plain('patient'), { timeoutMs: 6_000 }))
+    void errorOf(producer.send(plain('held')))
+    await pass(t, 500)
+    assert.deepEqual(b.bodies.toSorted(), ['other', 'patient', 'trial'])
+    await pass(t, 6_000)
+  })
+
+  for (const failedTrials of [0, 1])
+    it(`gets the last sends before a shutdown if it may have recovered: ${failedTrials} failed trials`, async t => {
+      const { producer, b, swallow } = await setUp(t, {}, { b: 1 })
+      for (let count = 0; count <= failedTrials; count++) await swallow()
+      b.latencyMs = 0
+      await pass(t, failedTrials * 6_000)
+      const sends = ['1', '2', '3'].map(body => errorOf(producer.send(plain(body))))
+      const ended = producer.shutdown()
+      await pass(t, 500)
+      assert.deepEqual([await Promise.all(sends), await ended], [[undefined, undefined, undefined], undefined])
+    })
 
   it('recovers by a one-way send', async t => {
     const { producer, b, swallow, remoting } = await setUp(t, {}, { b: 1 })
@@ -267,6 +307,19 @@ describe('beside a master that is frozen without anybody knowing', () => {
     const sent = Promise.all([1, 2, 3, 4].map(() => producer.send(plain('x'))))
     await pass(t, 300)
     assert.deepEqual(new Set((await sent).map(({ messageQueue }) => messageQueue.brokerName)), new Set(['a']))
+  })
+
+  it("a new producer's first send is not overtaken, and keeps its short timeout", async t => {
+    mockTimers(t)
+    const { remoting, producer } = await newProducer({ sendMsgTimeout: 250 }, { a: 1, b: 1 })
+    t.after(() => producer.shutdown())
+    remoting.answers.set(RequestCode.HEART_BEAT, ({ address }) => (address === B ? NEVER : {}))
+    const first = producer.send({ ...keyed('1'), orderingKey: '0' })
+    await settle()
+    const second = producer.sendBatch([{ ...keyed('2'), orderingKey: '0' }])
+    await pass(t, 200)
+    await Promise.all([first, second])
+    assert.deepEqual(remoting.sends.flatMap(bodiesOf), ['1', '2'])
   })
 
   for (const hasOneways of [false, true]) {

@@ -18,6 +18,13 @@ pub(crate) struct Departure {
     pub(crate) queues: HashMap<String, QueueData>,
 }
 
+impl Departure {
+    /// `None` once the master counts as retired.
+    fn absence(&self, now: Duration) -> Option<Duration> {
+        Some(now.saturating_sub(self.since)).filter(|absence| *absence < RETIRED_AFTER)
+    }
+}
+
 /// By broker name.
 #[derive(Debug, Default)]
 pub(crate) struct Departures(BTreeMap<String, Departure>);
@@ -43,15 +50,18 @@ impl Departures {
     }
 
     pub(crate) fn forget_retired(&mut self, now: Duration) {
-        self.0.retain(|_, departure| now.saturating_sub(departure.since) < RETIRED_AFTER);
+        self.0.retain(|_, departure| departure.absence(now).is_some());
+    }
+
+    pub(crate) fn names(&self, now: Duration) -> Vec<String> {
+        self.0.iter().filter(|(_, departure)| departure.absence(now).is_some()).map(|(name, _)| name.clone()).collect()
     }
 
     /// Those that had a topic, in the order of their names.
     pub(crate) fn of_topic(&self, topic: &str, now: Duration) -> Vec<AbsentMaster> {
         let absent_master = |departure: &Departure| {
-            let absence = Some(now.saturating_sub(departure.since)).filter(|absence| *absence < RETIRED_AFTER)?;
             Some(AbsentMaster {
-                absent_ms: absence.as_millis() as u64,
+                absent_ms: departure.absence(now)?.as_millis() as u64,
                 has_grpc_port: departure.has_grpc_port,
                 queue_data: departure.queues.get(topic)?.clone(),
             })

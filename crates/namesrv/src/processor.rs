@@ -182,7 +182,7 @@ impl NameServerService {
             request_code::QUERY_DATA_VERSION => self.query_data_version(request, out),
             request_code::BROKER_HEARTBEAT => self.broker_heartbeat(from, request, out),
             request_code::GET_BROKER_CLUSTER_INFO => {
-                let mut info = self.tables.read().cluster_info();
+                let mut info = self.tables.read().cluster_info(self.clock.running_time());
                 for (name, broker) in &mut info.broker_addr_table {
                     self.demote_doubtful_master(name, &mut broker.broker_addrs);
                 }

@@ -400,8 +400,12 @@ impl RouteTables {
     }
 
     /// All clusters with their brokers (106).
-    pub(crate) fn cluster_info(&self) -> ClusterInfo {
-        ClusterInfo { broker_addr_table: self.brokers.clone(), cluster_addr_table: self.clusters.clone() }
+    pub(crate) fn cluster_info(&self, now: Duration) -> ClusterInfo {
+        ClusterInfo {
+            absent_masters: self.departures.names(now),
+            broker_addr_table: self.brokers.clone(),
+            cluster_addr_table: self.clusters.clone(),
+        }
     }
 
     /// All topics (206).

@@ -60,7 +60,12 @@ export class BrokerBatcher {
     return this.#master
   }
 
-  /** Whether its master is silent or stuck, and gets no send but a trial. */
+  /** Whether a send to its master may be held, or be a trial. */
+  get isInTrouble(): boolean {
+    return this.#sender.instance.sendHealth.isInTrouble(this.master.address)
+  }
+
+  /** Whether some sends to its master are held. */
   get isHeld(): boolean {
     return this.#sender.instance.sendHealth.isHeld(this.master.address)
   }
@@ -84,7 +89,7 @@ export class BrokerBatcher {
    * a response too, because it may be the trial.
    */
   acknowledgesOneway(queue: SendQueue, content: SendContent): boolean {
-    return this.isHeld || this.takesTurn(queue, content) || (queue.mayRepeat && turnKeysOf(content) !== undefined)
+    return this.isInTrouble || this.takesTurn(queue, content) || (queue.mayRepeat && turnKeysOf(content) !== undefined)
   }
 
   /** Whether {@link write} would put an attempt into a list. */

@@ -2,15 +2,17 @@
 import { BrokerError, ConnectionError, type RocketMQError, TimeoutError, hasCause, isOverRate } from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
+import type { SendKind } from '../server-health.js'
+import type { SendContent } from './content.js'
 import type { Sender } from './sender.js'
-import type { SendSettings } from './types.js'
+import type { SendPlan, SendSettings } from './types.js'
 
 /** The default timeout. A master that needs longer for a send is in trouble, however long a producer waits. */
 const MAX_USUAL_MS = 3_000
 /** A shorter wait may be a pause for garbage collection. */
 const MIN_TELLING_MS = 500
-/** Of the usual time. A send that has waited for its key or its route has less than all of that. */
-const TELLING_SHARE = 2 / 3
+/** A master that needs more than this share of the usual time may be stuck. A send that has waited has less than all of it. */
+export const TELLING_SHARE = 2 / 3
 /** About 1 Mbit/s, the slowest link for which timeouts allow. */
 const SLOW_BYTES_PER_MS = 128
 
@@ -45,17 +47,24 @@ export function usualTimeMs({ sendMsgTimeout }: SendSettings): number {
 
 /** Finds out whether the master is stuck, if a send has timed out that had enough time, and none has had a response. */
 export function checkMaster(
-  { instance, settings }: Sender,
+  sender: Sender,
   address: string,
   error: RocketMQError,
-  bodyBytes: number
+  content: SendContent,
+  plan: SendPlan
 ): void {
+  const { instance, settings } = sender
   if (!(error instanceof TimeoutError) || error.outage) return
   const { sendMsgMaxTimeoutPerRequest: limitMs } = settings
   const expectedMs = Math.min(usualTimeMs(settings), limitMs < 0 ? Infinity : limitMs)
-  const tellingMs = Math.max(MIN_TELLING_MS, expectedMs * TELLING_SHARE, bodyBytes / SLOW_BYTES_PER_MS)
+  const tellingMs = Math.max(MIN_TELLING_MS, expectedMs * TELLING_SHARE, content.bodyBytes / SLOW_BYTES_PER_MS)
   const unansweredMs = Math.min(error.timeoutMs, timers.now() - instance.windows.of(address).respondedAtMs)
-  if (unansweredMs >= tellingMs) void instance.sendHealth.suspect(address)
+  if (unansweredMs >= tellingMs)
+    void instance.sendHealth.suspect(address, kindOf(sender, content, plan), timers.now() - error.timeoutMs)
+}
+
+export function kindOf({ settings }: Sender, { topic }: SendContent, { timeoutMs }: SendPlan): SendKind {
+  return { topic, timeoutMs: timeoutMs ?? settings.sendMsgTimeout }
 }
 
 function contradictsRoute(error: RocketMQError): boolean {

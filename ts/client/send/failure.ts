@@ -41,8 +41,9 @@ export function sendError(
 }
 
 function adviceFor(topic: string, attempts: readonly SendAttempt[]): string {
-  if (attempts.every(({ error }) => error.outage)) return doctorHint(topic)
   const last = attempts.at(-1)!.error
+  // An error of the route has that advice already.
+  if (attempts.every(({ error }) => error.outage)) return last.message.endsWith(doctorHint()) ? '' : doctorHint(topic)
   // Apache's remark gives the limit, but not its setting.
   const isTooLate = hasCause(last, 'delayTooLong')
   return isTooLate ? "; use a shorter delay, or raise the broker's setting timerMaxDelaySec" : ''

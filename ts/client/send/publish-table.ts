@@ -42,6 +42,8 @@ export class PublishTable implements ProducerInner {
   readonly #names = new Map<string, TopicNames>()
   /** Shared, because a new producer's whole first burst waits for one. */
   readonly #lookups = new Map<string, Promise<TopicPublishInfo>>()
+  /** The topics whose first sends wait for the masters to respond. Later sends must not overtake them. */
+  readonly #greeting = new Set<string>()
   /** By topic, when a failure has last refreshed its route. */
   readonly #refreshedMs = new Map<string, number>()
   readonly #creations = new Map<string, Creation>()
@@ -141,7 +143,8 @@ export class PublishTable implements ProducerInner {
   /** The cached publish info of a topic, if it has a writable queue. */
   get(topic: string): TopicPublishInfo | undefined {
     if (topic === this.#lastTopic) return this.#lastInfo
-    const info = this.#usable(this.wireTopic(topic))
+    const wireTopic = this.wireTopic(topic)
+    const info = this.#greeting.has(wireTopic) ? undefined : this.#usable(wireTopic)
     this.#lastTopic = topic
     this.#lastInfo = info
     return info
@@ -151,16 +154,18 @@ export class PublishTable implements ProducerInner {
    * Looks up a topic's route, or that of the template topic if it does not exist
    * (`impl/producer/DefaultMQProducerImpl.java#tryToFindTopicPublishInfo`).
    *
+   * @param timeoutMs the time that its caller has, of which the wait for the masters takes only a share
    * @throws RouteError when there is no queue to send to
    */
-  find(name: string): Promise<TopicPublishInfo> {
-    const lookup = this.#lookups.get(name) ?? this.#lookUp(name).finally(() => this.#lookups.delete(name))
+  find(name: string, timeoutMs = this.#config.sendMsgTimeout): Promise<TopicPublishInfo> {
+    const lookup = this.#lookups.get(name) ?? this.#lookUp(name, timeoutMs).finally(() => this.#lookups.delete(name))
     this.#lookups.set(name, lookup)
     return lookup
   }
 
-  async #lookUp(name: string): Promise<TopicPublishInfo> {
+  async #lookUp(name: string, timeoutMs: number): Promise<TopicPublishInfo> {
     const topic = this.wireTopic(name)
+    const isFirst = this.#usable(topic) === undefined
     if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
     const { createTopicKey } = this.#config
     // A heartbeat creates a retry topic with one queue, and Apache's broker responds before that has a route.
@@ -176,7 +181,12 @@ export class PublishTable implements ProducerInner {
         this.#creations.set(topic, { route, untilMs: timers.now() + this.#instance.config.pollNameServerInterval })
       }
     }
-    await this.#instance.sendHealth.greeted(this.#mastersOf(topic))
+    const greeted = isFirst ? this.#instance.sendHealth.greeted(this.#mastersOf(topic), timeoutMs) : undefined
+    if (greeted !== undefined) {
+      this.#setGreeting(topic, true)
+      await greeted
+      this.#setGreeting(topic, false)
+    }
     const found = this.#usable(topic)
     if (found !== undefined) return found
     const { nameServerApi } = this.#instance
@@ -230,6 +240,12 @@ export class PublishTable implements ProducerInner {
     if (this.#names.size === MAX_NAMES) this.#names.clear()
     this.#names.set(topic, names)
     return names
+  }
+
+  #setGreeting(topic: string, isGreeting: boolean): void {
+    if (isGreeting) this.#greeting.add(topic)
+    else this.#greeting.delete(topic)
+    this.#lastTopic = undefined
   }
 
   #mastersOf(topic: string): string[] {

@@ -24,7 +24,7 @@ import { Admission } from './admission.js'
 import type { Charge } from './back-pressure.js'
 import type { Attempt } from './batch.js'
 import type { BrokerBatcher } from './broker-batcher.js'
-import { checkMaster, checkRoute, suggestsFailover, usualTimeMs } from './broker-faults.js'
+import { TELLING_SHARE, checkMaster, checkRoute, suggestsFailover, usualTimeMs } from './broker-faults.js'
 import {
   type SendContent,
   isKeyless,
@@ -73,8 +73,6 @@ const CLOCK_DIFFERENCE_MS = 2
 const RATE_PERIOD_MS = 1_000
 /** A compressed send is overdue once it has waited for its key for this share of its timeout. */
 const OVERDUE_SHARE = 1 / 3
-/** A send that another master could take must not fail for being the trial of a stuck one. */
-const BRIEF_TRIAL_SHARE = 1 / 3
 
 /**
  * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any send queue.
@@ -411,7 +409,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   onFailed(error: RocketMQError, outcome = outcomeOfError(error)): void {
-    if (outcome === 'unknown') checkMaster(this.#sender, this.#attemptAddress, error, this.#content.bodyBytes)
+    if (outcome === 'unknown') checkMaster(this.#sender, this.#attemptAddress, error, this.#content, this.#plan)
     if (this.isEnded) return this.#uncount(false)
     const { faults } = this.#sender
     if (faults !== undefined) {
@@ -779,7 +777,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     else deadline.unwatch()
     this.#attemptStartMs = timers.now()
     this.#firstAttemptMs ??= this.#attemptStartMs
-    const briefMs = Math.ceil(Math.min(timeoutMs, neededMs) * BRIEF_TRIAL_SHARE)
+    // A send that another master could take must not fail for being the trial of a stuck one.
+    const briefMs = Math.ceil(Math.min(timeoutMs, neededMs) * TELLING_SHARE)
     const requestMs = this.#attemptTimeoutMs(isBrief ? briefMs : timeoutMs)
     return { recipient: this, content, plan: this.#plan, mode, place: this.#place, serial, timeoutMs, requestMs }
   }

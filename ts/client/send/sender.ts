@@ -223,7 +223,7 @@ export class Sender {
   /** Whether a new send that has its queue cannot be only a position in a batch. */
   #needsState(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): boolean {
     if (waitOf(this, content, plan, mode, place) !== undefined || this.crowdsOutOthers(place, plan)) return true
-    if (place.batcher.isHeld) return true
+    if (place.batcher.isInTrouble) return true
     if (mode === 'oneway' && place.batcher.acknowledgesOneway(place.queue, content)) return true
     // Only a `Send` finds out whether RPC hooks see it in a list or by itself.
     if (this.instance.remoting.hasHooks || needsOwnRequest(this, content, plan.unusualFields)) return true

@@ -8,6 +8,7 @@
  */
 import { type RocketMQError, ConnectionError, TimeoutError } from '../../errors.js'
 import type { BrokerBatcher } from './broker-batcher.js'
+import { kindOf } from './broker-faults.js'
 import { type SendContent, isLiteHalf } from './content.js'
 import type { Destination } from './destination.js'
 import { turnError, unknownTypeError, unsentError } from './failure.js'
@@ -123,8 +124,8 @@ export function waitOf(
   const { topic } = content
   const isBulk = plan.bulk !== undefined
   if (address === undefined) return 'master'
-  // Each trial could delay a shutdown by a timeout.
-  if (batcher.isHeld && (sender.isClosing || !sender.instance.sendHealth.takesTrial(address))) return 'health'
+  if (batcher.isHeld && sender.instance.sendHealth.holds(address, kindOf(sender, content, plan), sender.isClosing))
+    return 'health'
   if (content.compress && sender.compressesFirst(content, plan, mode, batcher)) return 'compression'
   const isJavaBatch = content.batch || sender.isAutoBatched(content)
   if (features === undefined && (isBulk || isJavaBatch || dependsOnBroker(content))) return 'features'
@@ -156,7 +157,7 @@ export function lookupFor(
   topic: string,
   place: Destination
 ): ((timeoutMs: number) => Promise<unknown>) | undefined {
-  if (wait === 'route') return () => table.find(topic)
+  if (wait === 'route') return timeoutMs => table.find(topic, timeoutMs)
   if (wait === 'master') return () => table.useMaster(place.mq!)
   if (wait !== 'features' && wait !== 'queueType') return undefined
   const address = place.batcher.master.address!

@@ -35,6 +35,11 @@ export class Pins {
     this.#keepsEarlierPins = this.#replaceOffsets && !options.startsAtTimestamp
   }
 
+  /** Whether the time at which an earlier member has started still holds, as it does once it is the group's offset. */
+  get keepsEarlierTime(): boolean {
+    return !this.#replaceOffsets
+  }
+
   /** Whether the group has an offset in the queue, or a pin that a new group keeps. */
   async has(mq: MessageQueue): Promise<boolean> {
     return (await this.#offsets.has(mq)) || (await this.readApart(mq, true)) >= 0

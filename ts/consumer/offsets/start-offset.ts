@@ -263,8 +263,10 @@ export class StartOffset {
   }
 
   async #startOfNewGroup(mq: MessageQueue): Promise<number> {
-    const { notedMs = Infinity } = this.#ageOf(mq)
-    if (this.#timestampMs !== undefined) return this.#offsetAt(mq, Math.min(this.#timestampMs, notedMs))
+    if (this.#timestampMs !== undefined) {
+      const notedMs = this.#pins.keepsEarlierTime ? this.#ageOf(mq).notedMs : undefined
+      return this.#offsetAt(mq, Math.min(this.#timestampMs, notedMs ?? Infinity))
+    }
     const end = await this.#endWhenSubscribed(mq)
     if (end === 0) return end
     // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the

@@ -10,7 +10,7 @@ import { KnownQueues } from './known-queues.js'
 
 /** The notification of a change of the members can arrive this much later than a list that shows it. */
 const LATE_NOTIFICATION_MS = 500
-/** How many members look up their routes after the members have changed. One that finds a change tells the others. */
+/** So many of the earlier members look up their routes when the members change. One that finds a change tells all. */
 const SCOUTS = 3
 /** A member that has joined this shortly before a master was missed may never have seen that master. */
 const RECENT_JOIN_MS = 5_000
@@ -35,6 +35,8 @@ export class CommonView {
   /** Whether the queues have changed since the last list. Undefined before the first. */
   #hasNews: boolean | undefined
   #membersChangedAtMs = -Infinity
+  #members: ReadonlySet<string> = new Set()
+  #scouts: readonly string[] = []
   /** The time of day at which this member's list or queues have last changed. */
   #changedAtMs = 0
   #isClosed = false
@@ -65,9 +67,12 @@ export class CommonView {
     if (haveMembersChanged) {
       this.#membersChangedAtMs = timers.now()
       this.#changedAtMs = Date.now()
+      // A new member has just looked up its routes, and would find no change.
+      this.#scouts = clientIds.filter(id => this.#members.has(id)).slice(0, SCOUTS)
+      this.#members = new Set(clientIds)
     }
     const calmMs = timers.now() - this.#membersChangedAtMs
-    const isSign = isNotified && (calmMs >= LATE_NOTIFICATION_MS || this.#isScout(clientIds))
+    const isSign = isNotified && (calmMs >= LATE_NOTIFICATION_MS || this.#isScout())
     this.#isInDoubt = mayDiffer && (this.#isInDoubt || isSign)
     // While members come and go, the lookups would be repeated for each of them. A round follows within a second.
     if (this.#isInDoubt && !haveMembersChanged) this.conform()
@@ -93,9 +98,9 @@ export class CommonView {
   }
 
   /** A master that does not respond may have left the routes, which changes no queues and is told to nobody. */
-  #isScout(clientIds: readonly string[]): boolean {
+  #isScout(): boolean {
     const { clientId, health } = this.#instance
-    return clientIds.slice(0, SCOUTS).includes(clientId) || !health.areAllHealthy
+    return this.#scouts.includes(clientId) || !health.areAllHealthy
   }
 
   #queuesChanged(topic: string): void {

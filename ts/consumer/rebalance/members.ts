@@ -1,10 +1,11 @@
 import type { ClientInstance } from '../../client/client-instance.js'
-import { DuplicateIdDetector } from '../../client/duplicate-id-detector.js'
+import { DuplicateIdDetector, STALE_ENTRY_MS } from '../../client/duplicate-id-detector.js'
 import type { MemberList } from '../../client/member-list.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import { timers } from '../../timers.js'
 import { endsWithin } from '../queues/in-flight.js'
 import { ReturningMembers } from './returning-members.js'
 
@@ -32,6 +33,8 @@ export class Members {
   readonly #duplicateIds: DuplicateIdDetector
   /** The brokers that have refused the latest request for the members. */
   readonly #refusedBy = new Set<string>()
+  /** By address, since when a master may list members that have left while it was frozen. */
+  readonly #doubtedSinceMs = new Map<string, number>()
   /** The latest list as a broker has sent it. */
   #lastList: MemberList | undefined
   #lastIds = ''
@@ -61,8 +64,12 @@ export class Members {
       if (this.#instance.routes.brokersOf(topic).length === 0) await this.#instance.updateTopicRoute(topic)
       const addresses = this.#brokersToAsk(topic)
       for (const address of addresses) {
-        if (address === addresses.at(-1) || (await isUsable(address)))
-          return this.#counted(topic, await listOf(address))
+        if (address !== addresses.at(-1) && !(await isUsable(address))) continue
+        const isFirst = this.#lastIds === ''
+        const list = await listOf(address)
+        const next = addresses[addresses.indexOf(address) + 1]
+        if (isFirst && next !== undefined) void this.#compare(address, list, next, responseOf)
+        return this.#counted(topic, list)
       }
       return NO_LIST
     })
@@ -71,6 +78,7 @@ export class Members {
   /** The connection to a broker has closed. */
   disconnected(address: string): void {
     this.#returning.distrustList(address)
+    this.#doubtedSinceMs.set(address, timers.now())
     this.#duplicateIds.connectionLost()
   }
 
@@ -78,14 +86,43 @@ export class Members {
     this.#isClosed = true
   }
 
-  /** By name, with slaves last. Our masters precede Apache's, so that all members learn how far they agree. */
+  /**
+   * By name, with slaves last. Our masters precede Apache's, so that all members learn how far they agree. Among
+   * Apache's, those that may list former members come last.
+   */
   #brokersToAsk(topic: string): string[] {
     const { health, routes, features } = this.#instance
     const compares = (address: string): number => Number(features.of(address)?.keepsClaims === true)
+    for (const [address, sinceMs] of this.#doubtedSinceMs) {
+      if (timers.now() - sinceMs >= STALE_ENTRY_MS) this.#doubtedSinceMs.delete(address)
+    }
+    const doubt = (address: string): number => (compares(address) ? 0 : (this.#doubtedSinceMs.get(address) ?? 0))
     return health
       .preferred(routes.brokersOf(topic))
-      .toSorted((a, b) => Number(a.slave) - Number(b.slave) || compares(b.address) - compares(a.address))
+      .toSorted(
+        (a, b) =>
+          Number(a.slave) - Number(b.slave) ||
+          compares(b.address) - compares(a.address) ||
+          doubt(a.address) - doubt(b.address)
+      )
       .map(({ address }) => address)
+  }
+
+  /** A new member has not seen a master freeze. It suspects that if Apache's lists a member that the next one lacks. */
+  async #compare(
+    address: string,
+    list: MemberList,
+    next: string,
+    responseOf: (address: string) => Promise<MemberList>
+  ): Promise<void> {
+    const others = list.clientIds.filter(id => id !== this.#instance.clientId)
+    if (list.agreement !== undefined || others.length === 0) return
+    // Without a second list, the first one stands.
+    const { clientIds } = await responseOf(next).catch(() => NO_LIST)
+    if (clientIds.length === 0 || others.every(id => clientIds.includes(id))) return
+    this.#doubtedSinceMs.set(address, timers.now())
+    this.#returning.trustList(next)
+    this.#instance.rebalanceImmediately()
   }
 
   /** A failure is left to the heartbeats, the pulls and `health()` to report, since another broker has the list too. */

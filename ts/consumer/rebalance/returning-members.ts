@@ -25,6 +25,11 @@ export class ReturningMembers {
     if (!this.#graceEndsMs.has(address)) this.#graceEndsMs.set(address, undefined)
   }
 
+  /** The members that this broker lacks are not worth waiting for. */
+  trustList(address: string): void {
+    this.#trusted.add(address)
+  }
+
   /** Whether a broker that is new, or has returned, lacks a known member. Java's can take half a minute to find it. */
   mayLackMembers(address: string, listed: readonly string[]): boolean {
     return !this.#trusted.has(address) && this.#known.some(member => !listed.includes(member))

@@ -29,6 +29,30 @@ describe('a new group that begins at the end', () => {
   })
 })
 
+for (const explicitCommit of [false, true]) {
+  it(`a note's earlier time gives way only for a program that has never committed: ${explicitCommit}`, async () => {
+    const remoting = new FakeRemoting()
+    remoting.route({ T: { a: 1, b: 1 } })
+    remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, ({ extFields }) =>
+      Number(extFields['queueId']) === 2e9 ? { extFields: { offset: '1000' } } : { code: ResponseCode.QUERY_NOT_FOUND }
+    )
+    remoting.answers.set(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, ({ extFields }) => ({
+      extFields: { offset: String(extFields['timestamp']) }
+    }))
+    const from = { consumeFromWhere: 'CONSUME_FROM_TIMESTAMP', consumeTimestamp: 5_000 } as const
+    const config = readPushConsumerOptions({ namesrvAddr: 'n:1', consumerGroup: 'cg', ...from })
+    const instance = registryOf(remoting).getOrCreate(config, true)
+    await instance.updateTopicRoute('T')
+    const offsets = new RemoteBrokerOffsetStore(instance, 'cg', assert.fail)
+    const start = new StartOffset(instance, config, offsets, {
+      retryTopic: '%RETRY%cg',
+      report: assert.fail,
+      explicitCommit
+    })
+    assert.equal(await start.find(new MessageQueue('T', 'a', 0)), explicitCommit ? 5_000 : 1_000)
+  })
+}
+
 describe('a queue of master b without an offset, in a topic with 500 queues on each of two masters', () => {
   const NOT_FOUND = { code: ResponseCode.QUERY_NOT_FOUND }
   const [BEGINNING, END] = [10, 90]

@@ -44,8 +44,14 @@ class Member {
     this.consumer.subscribe('T', '*', () => undefined)
   }
 
-  static async start(t: TestContext, agreement?: string, brokers: Record<string, number> = { a: 2, b: 2 }) {
+  static async start(
+    t: TestContext,
+    agreement?: string,
+    brokers: Record<string, number> = { a: 2, b: 2 },
+    onA = ['z']
+  ) {
     const member = new Member(t)
+    member.others.set(A, onA)
     member.agreement = agreement
     member.route(brokers)
     await member.consumer.start()
@@ -111,9 +117,23 @@ class Member {
 describe('the list of members', () => {
   it('comes from the first master', async t => {
     await using member = await Member.start(t)
+    const atStart = member.count(RequestCode.GET_CONSUMER_LIST_BY_GROUP)
     await member.pass(30_000)
-    const asked = member.remoting.requestsOf(RequestCode.GET_CONSUMER_LIST_BY_GROUP).map(({ address }) => address)
-    assert.deepEqual(new Set(asked), new Set([A]))
+    const asked = member.remoting.requestsOf(RequestCode.GET_CONSUMER_LIST_BY_GROUP).slice(atStart)
+    assert.deepEqual(new Set(asked.map(({ address }) => address)), new Set([A]))
+  })
+
+  it('comes from the next master after the first one was frozen, because that may list a member which has left', async t => {
+    await using member = await Member.start(t)
+    member.others.set(A, ['!left', 'z'])
+    member.remoting.closeHandler(A, 'it does not respond')
+    await member.notified()
+    assert.equal(await member.pass(120_000), 'a0 a1')
+  })
+
+  it('comes from the next master if a new member finds more members on the first', async t => {
+    await using member = await Member.start(t, undefined, undefined, ['!left', 'z'])
+    assert.equal(await member.pass(250), 'a0 a1')
   })
 
   it('comes from the next master within a second if the first one hangs', async t => {
@@ -148,7 +168,7 @@ describe('the list of members', () => {
     await using member = await Member.start(t)
     const reported = () => member.reports.filter(report => report.includes('has the same id')).length
     member.remoting.closeHandler(A, 'it does not respond')
-    member.others.set(A, [member.consumer.clientId!, 'z'])
+    for (const address of [A, B]) member.others.set(address, [member.consumer.clientId!, 'z'])
     await member.pass(130_000)
     assert.equal(reported(), 0)
     await member.pass(45_000)
@@ -197,8 +217,13 @@ describe('a topic that has grown', () => {
   it('is looked for by only the first three after a change of the members, and by all after a notification', async t => {
     await using member = await Member.start(t)
     const lookups = (): number => member.count(RequestCode.GET_ROUTEINFO_BY_TOPIC)
-    const before = lookups()
+    const atStart = lookups()
     member.others.set(A, ['!1', '!2', '!3'])
+    await member.notified()
+    await member.pass(5_000)
+    const before = lookups()
+    assert.ok(before > atStart, 'new members would find no change')
+    member.others.set(A, ['!1', '!2', '!3', 'y'])
     await member.notified()
     await member.pass(5_000)
     assert.equal(lookups(), before)

@@ -86,6 +86,12 @@ pub(super) fn grpc_address<'r>(route: &'r TopicRouteData, broker_name: &str) -> 
     broker.broker_addrs.values().find_map(|address| grpc_address_at(route, address))
 }
 
+/// Whether a name server has a broker, or knows that it has just left. It then also knows that broker's topics.
+fn tells_of(route: &TopicRouteData, broker_name: &str) -> bool {
+    let absent = route.absent_masters.iter().map(|master| &master.queue_data);
+    route.queue_datas.iter().chain(absent).any(|data| data.broker_name == broker_name)
+}
+
 /// The brokers of a route that have a gRPC port, and those that it has lost.
 pub(super) fn targets_in(own_name: &str, topic: &str, route: &TopicRouteData, before: &[&Target]) -> Arc<[Target]> {
     let mut targets = BTreeMap::new();
@@ -162,8 +168,7 @@ impl Directory {
         entry.checked_at = Instant::now();
         // A slow lookup must not undo a later one.
         if let Some(route) = route.as_ref().filter(|_| as_of >= entry.as_of) {
-            let registered = everybody.iter().flat_map(|route| &route.broker_datas);
-            let may_be_away = |target: &&Target| !registered.clone().any(|broker| broker.broker_name == target.name);
+            let may_be_away = |target: &&Target| !everybody.as_ref().is_some_and(|all| tells_of(all, &target.name));
             let before: Vec<_> = entry.targets.iter().filter(may_be_away).collect();
             (entry.targets, entry.as_of) = (targets_in(&self.own_name, topic, route, &before), as_of);
             if topic == TOPIC_OF_EVERY_BROKER {

@@ -86,6 +86,9 @@ pub struct QueueData {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterInfo {
+    /// Not Apache's: the brokers whose master has just left. One that a route does not tell of has lost that topic.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub absent_masters: Vec<String>,
     /// Brokers by name.
     pub broker_addr_table: BTreeMap<String, BrokerData>,
     /// Broker names by cluster.

@@ -63,4 +63,10 @@ fn it_has_no_part_in_a_topic_that_is_deleted_and_made_again() {
     a.call(request_code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "U"), ("clusterName", "Other")], &[]);
     a.register(&["T", "U"], 2);
     assert_eq!((absent(&mut a, "T").len(), absent(&mut a, "U").len()), (0, 1));
+    let info: ClusterInfo = json::from_slice(&a.call(request_code::GET_BROKER_CLUSTER_INFO, &[], &[]).body).unwrap();
+    assert_eq!(
+        info.absent_masters,
+        ["broker-b"],
+        "by this a client knows that the name server has not just forgotten it"
+    );
 }
