@@ -9,8 +9,8 @@ const MAX_PAUSE_MS = 4_000
 /** A slow response makes a departure seem this much later. Beyond that, the master has been back in between. */
 const SAME_DEPARTURE_MS = 5_000
 /**
- * After this time a master counts as retired, here and on our name server. Clients that saw it leave then agree again with
- * those that never heard of it, and only the periodic refresh of the routes finds it.
+ * After this time a master counts as retired, here and on our name server. Clients that saw it leave then agree again
+ * with those that never heard of it, and only the periodic refresh of the routes finds it.
  */
 export const RETIRED_AFTER_MS = 600_000
 

@@ -87,8 +87,8 @@ export class NameServerApi {
   }
 
   /**
-   * The route of another name server that has the masters of all these brokers, if there is one. That server is used from then on.
-   * Never rejects.
+   * The route of another name server that has the masters of all these brokers, if there is one. That server is used
+   * from then on. Never rejects.
    */
   async findRouteWith(topic: string, brokerNames: readonly string[]): Promise<TopicRouteData | undefined> {
     const { addresses, chosen } = this.nameServers

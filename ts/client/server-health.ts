@@ -40,7 +40,7 @@ interface Stuck {
   /** That of its window. Any later response to a send ends this state. */
   readonly respondedAtMs: number
   readonly sinceMs: number
-  /** By topic, the longest timeout that a trial has let pass. Nothing is known about other sends, so they are not held. */
+  /** By topic, the longest timeout that a trial has let pass. Other sends may succeed, so they are not held. */
   readonly timeoutsMs: Map<string, number>
   /** Until then the last of those trials is recent enough to hold sends. */
   holdsUntilMs: number

@@ -113,8 +113,8 @@ export class TopicRouteService {
   }
 
   /**
-   * Finds out why a route lacks these masters. After a restart, a name server knows only the brokers that have registered
-   * since, which takes Apache's up to 30 seconds.
+   * Finds out why a route lacks these masters. After a restart, a name server knows only the brokers that have
+   * registered since, which takes Apache's up to 30 seconds.
    */
   async #examine(
     topic: string,

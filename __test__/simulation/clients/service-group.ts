@@ -18,6 +18,8 @@ export class ServiceGroup {
   readonly received = new Set<number>()
   readonly moves: QueueEvent[] = []
   readonly repeats: QueueEvent[] = []
+  /** When a queue last changed hands. */
+  changedAtMs = 0
   /** By member. */
   readonly #shares = new Map<string, readonly MessageQueue[]>()
   readonly #handled = new Set<string>()
@@ -59,6 +61,7 @@ export class ServiceGroup {
       this.moves.push({ brokerName, text: `${name} got ${key}` })
     this.world.trace.log(`${name} has ${share.map(({ key }) => key).join()}`)
     this.#shares.set(name, share)
+    this.changedAtMs = performance.now()
   }
 
   /** A message that is stored twice has two places, so it is no repetition. */

@@ -1,5 +1,6 @@
 /** A service sends and consumes through one fault of the mode `masters`. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { RECENT_JOIN_MS } from '../../../ts/consumer/rebalance/common-view.js'
 import type { MessageQueue, Producer } from '../../../ts/index.js'
 import { queueOfOrderingKey } from '../../../ts/route/ordering-key.js'
 import { MAX_ABSENCE_MS } from '../../../ts/route/topic-route-data.js'
@@ -38,6 +39,8 @@ export interface Fault {
   readonly away?: Machine
   /** The name of a master that responds to everything but sends. */
   readonly deaf?: string
+  /** Whether the name servers drop a master. */
+  readonly leavesRoute?: boolean
   /** The name of a master whose connections end. */
   readonly reset?: string
   /** An operator changes the writable queues, which moves keys by design. */
@@ -137,6 +140,10 @@ export class FaultRun {
       await this.#newGroup.writeHistory()
     }
     await queuesAreDivided(world)
+    // On Apache's broker, the members cannot tell whether one that has just joined knows a master that then leaves.
+    if (this.fault.leavesRoute && cluster.likeApache.length > 0) {
+      await sleep(Math.max(0, service.group.changedAtMs + RECENT_JOIN_MS - performance.now()))
+    }
     this.#queues = await wholeQueues(world)
     const keyed = (way: Way) =>
       cluster.brokers.map(name => new SendLoop(world, way, newKeyOf(world, this.#queues, name)))

@@ -35,7 +35,7 @@ function restartStep(stop: (world: World, machine: Machine) => Promise<unknown>)
       await startBroker(world, away)
       world.model.masterChanged()
     }
-    return { away, begin: () => stop(world, away), end }
+    return { away, leavesRoute: true, begin: () => stop(world, away), end }
   })
 }
 

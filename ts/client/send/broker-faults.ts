@@ -11,7 +11,7 @@ import type { SendPlan, SendSettings } from './types.js'
 const MAX_USUAL_MS = 3_000
 /** A shorter wait may be a pause for garbage collection. */
 const MIN_TELLING_MS = 500
-/** A master that needs more than this share of the usual time may be stuck. A send that has waited has less than all of it. */
+/** A master that needs more than this share of the usual time may be stuck. A send that has waited has less time. */
 export const TELLING_SHARE = 2 / 3
 /** About 1 Mbit/s, the slowest link for which timeouts allow. */
 const SLOW_BYTES_PER_MS = 128

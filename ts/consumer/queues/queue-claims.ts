@@ -132,7 +132,7 @@ export class QueueClaims {
     this.renewLater()
   }
 
-  /** Repeats the claims on the queues that are being finished, replaces those that have ended, and catches up on releases. */
+  /** Repeats the claims on the queues that are being finished, those that have ended, and the missed releases. */
   renew(): void {
     this.#releaseAgain()
     const unclaimed = [...this.#reading.values()].filter(mq => this.lasts(mq) !== false && !this.holds(mq))

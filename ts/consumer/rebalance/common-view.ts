@@ -13,7 +13,7 @@ const LATE_NOTIFICATION_MS = 500
 /** So many of the earlier members look up their routes when the members change. One that finds a change tells all. */
 const SCOUTS = 3
 /** A member that has joined this shortly before a master was missed may never have seen that master. */
-const RECENT_JOIN_MS = 5_000
+export const RECENT_JOIN_MS = 5_000
 /** The members have renewed their subscriptions this long after a change, by any clock that is nearly right. */
 const RENEWED_WITHIN_MS = 3_000
 
