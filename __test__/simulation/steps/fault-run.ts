@@ -179,7 +179,9 @@ export class FaultRun {
     const sentBefore = new Set(tied.flatMap(({ messages }) => messages))
     await reach(Math.min(absenceMs, ABSENCE_MS.medium))
     const sentSince = tied.flatMap(({ messages }) => messages).filter(message => !sentBefore.has(message))
-    if (fault.away !== undefined && !world.masters.stoodStillSince(this.#beganMs)) checkHeldInClient(sentSince)
+    // The link of a master that is down accepts a connection before it ends it, so there a send may have been written.
+    const hangs = fault.away !== undefined && !fault.leavesRoute
+    if (hangs && !world.masters.stoodStillSince(this.#beganMs)) checkHeldInClient(sentSince)
     this.#checkOthers(world.service.group.moves)
     await reach(absenceMs)
     const sent = this.#freeLoops.flatMap(({ messages }) => messages)
