@@ -153,6 +153,15 @@ it('a master that is away keeps its keys for 35 seconds, and no other key moves'
 })
 
 describe('a send that may move', () => {
+  it('waits for a master that changes, if the quota of the other has refused it', async t => {
+    const { producer, brokers, failWith, settled } = await setUp(t)
+    const notMaster = { code: 14, remark: 'this replica is not its master now' }
+    failWith({ code: 16, remark: '[QUOTA maxTopics] User:shop has reached its quota' }, notMaster, notMaster)
+    await settled(producer.send(MESSAGE))
+    const [first, ...later] = brokers.attempts
+    assert.deepEqual([later.length, later.includes(first!)], [3, false])
+  })
+
   it('leaves a broker that would recognize its retry, if the connection was closed as silent', async t => {
     const { remoting, producer, brokers, settled } = await setUp(t, { isOwn: true })
     brokers.fail = name => {

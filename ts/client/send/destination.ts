@@ -110,7 +110,11 @@ export class Destination {
     if (info?.ok !== true) return this.mq!
     // As in `DefaultMQProducerImpl.java#sendDefaultImpl`.
     if (faults !== undefined && mode !== 'callback') info.resetIndex()
-    return byPriority(info, queueOfRetry(this.#sender, info, attempts), priority)
+    const other = queueOfRetry(this.#sender, info, attempts)
+    // A broker whose quota has refused it would end the send, while the last one may only be changing its master.
+    const mayRecover = attempts.last.kind === 'temporary' || attempts.last.kind === 'unreachable'
+    if (mayRecover && attempts.isOverLimitAt(table.brokerNameOf(other))) return this.mq!
+    return byPriority(info, other, priority)
   }
 
   /** Whether its master is away, or keeps refusing the sends to it. */

@@ -86,8 +86,11 @@ export class FailedAttempts {
 
   /** A quota that is not a rate would refuse again, or close the connection so that the error would not name it. */
   kindAt(brokerName: string): FailureKind {
-    const wouldRefuse = this.#all.some(attempt => attempt.brokerName === brokerName && isOverLimit(attempt))
-    return wouldRefuse ? 'permanent' : this.#last.kind
+    return this.isOverLimitAt(brokerName) ? 'permanent' : this.#last.kind
+  }
+
+  isOverLimitAt(brokerName: string): boolean {
+    return this.#all.some(attempt => attempt.brokerName === brokerName && isOverLimit(attempt))
   }
 
   /**
