@@ -67,8 +67,9 @@ export class CommonView {
     if (haveMembersChanged) {
       this.#membersChangedAtMs = timers.now()
       this.#changedAtMs = Date.now()
-      // A new member has just looked up its routes, and would find no change.
-      this.#scouts = clientIds.filter(id => this.#members.has(id)).slice(0, SCOUTS)
+      // A new member would find no change, unless all have started together and the routes have changed since.
+      const earlier = this.#members.size === 0 ? clientIds : clientIds.filter(id => this.#members.has(id))
+      this.#scouts = earlier.slice(0, SCOUTS)
       this.#members = new Set(clientIds)
     }
     const calmMs = timers.now() - this.#membersChangedAtMs

@@ -232,6 +232,12 @@ describe('a topic that has grown', () => {
     assert.ok(lookups() > before)
   })
 
+  it('is looked for once after a start, because a notification in that moment passes for that of the start', async t => {
+    await using member = await Member.start(t)
+    const lookups = member.remoting.requestsOf(RequestCode.GET_ROUTEINFO_BY_TOPIC)
+    assert.ok(lookups.filter(({ extFields }) => extFields['topic'] === 'T').length > 1)
+  })
+
   it('is not looked for while the broker says that all members have the same queues', async t => {
     await using member = await Member.start(t, 'queues')
     const before = member.count(RequestCode.GET_ROUTEINFO_BY_TOPIC)

@@ -42,7 +42,8 @@ fn a_broker_registers_at_start_and_takes_leave_at_its_end() {
     assert_eq!(summary.name_servers_told, 2);
     for peer in &mut peers {
         let answer = peer.call(request_code::GET_BROKER_CLUSTER_INFO, &[], &[]);
-        assert_eq!(parse::<ClusterInfo>(&answer.body), ClusterInfo::default());
+        let only_absent = ClusterInfo { absent_masters: vec!["broker-test".to_owned()], ..ClusterInfo::default() };
+        assert_eq!(parse::<ClusterInfo>(&answer.body), only_absent);
     }
 }
 

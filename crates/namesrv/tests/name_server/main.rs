@@ -285,7 +285,8 @@ fn a_broker_that_takes_leave_is_forgotten() {
     assert!(info.cluster_addr_table["C"].contains("broker-a"));
     assert_eq!(peer.call(request_code::UNREGISTER_BROKER, &BROKER, &[]).code, response_code::SUCCESS);
     let info = peer.call(request_code::GET_BROKER_CLUSTER_INFO, &[], &[]);
-    assert_eq!(json::from_slice::<ClusterInfo>(&info.body).unwrap(), ClusterInfo::default());
+    let only_absent = ClusterInfo { absent_masters: vec!["broker-a".to_owned()], ..ClusterInfo::default() };
+    assert_eq!(json::from_slice::<ClusterInfo>(&info.body).unwrap(), only_absent);
 }
 
 #[test]
