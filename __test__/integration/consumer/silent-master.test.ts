@@ -90,6 +90,9 @@ for (const [state, outage] of Object.entries(OUTAGES)) {
         for (const [used] of [onA, onB]) await send(used, 'old')
         return { kind, onA, onB, queues: [...onA, ...onB] }
       })
+      // A start that is found by its time may lie a round trip earlier, so that no later message is skipped.
+      const sentAtMs = Date.now()
+      await until('the old messages are a second old', () => Date.now() - sentAtMs > 1_000)
       await outage.begin()
       await forAll(groups, async ({ kind, onA: [used, empty], queues }) => {
         const first = await startMember(kind, queues)
