@@ -13,7 +13,8 @@ export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly nu
   replicated: { first: [202], others: [29, 222, 789, 843, 1369] },
   // These also cover two and three groups, and each change of a topic while a group is away.
   groups: { first: [90], others: [432] },
-  // The first is short, and has masters of both kinds. Together they have each absence and newcomer, growth and shrinking.
+  // The first is short, and has masters of both kinds.
+  // Together they have each absence and newcomer, growth and shrinking.
   masters: { first: [54], others: [328, 359, 407, 1028] }
 }
 

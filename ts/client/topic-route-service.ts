@@ -125,7 +125,7 @@ export class TopicRouteService {
     const overlooked = missing.filter(name => !masters.failsOver(name) && isAlive(name))
     const fuller = overlooked.length === 0 ? undefined : await nameServerApi.findRouteWith(topic, overlooked)
     if (fuller !== undefined) return this.#accept(topic, fuller)
-    // Sends wait for the first route without a master that is down, so only a later lookup asks whether it has returned.
+    // Sends wait for the first lookup after a failure, so only a later one asks whether the master has returned.
     const unexplained = missing.filter(name => !isToldOf(found, name))
     const isInDoubt = overlooked.length > 0 || unexplained.some(name => absentMasters.has(topic, name))
     // A proxy gives no result. It responds in the name of every master, also of one that is down.

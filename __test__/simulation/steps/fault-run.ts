@@ -29,7 +29,7 @@ const ROUNDS_IN_FAULT = 6
 const SETBACKS_UNTIL_AVOIDED = 3
 /** Refusals are quick, so these are a few seconds, far less than the 30 between two periodic lookups. */
 const SETBACKS_UNTIL_REFRESHED = 25
-/** The first outlasts a timeout, so that some sends fail. In the second a silence is long known, and in the last keys move. */
+/** The first outlasts a timeout. In the second a silence is long known, and in the last keys move. */
 const ABSENCE_MS = { short: 4_500, medium: 14_000, long: MAX_ABSENCE_MS + 6_000 }
 /** Two timeouts find a silence, and by a third all sends that were written before have ended. */
 const SILENCE_KNOWN_MS = 9_000
@@ -142,7 +142,8 @@ export class FaultRun {
     await queuesAreDivided(world)
     // On Apache's broker, the members cannot tell whether one that has just joined knows a master that then leaves.
     if (this.fault.leavesRoute && cluster.likeApache.length > 0) {
-      await sleep(Math.max(0, service.group.changedAtMs + RECENT_JOIN_MS - performance.now()))
+      const isSettled = (): boolean => performance.now() - service.group.changedAtMs >= RECENT_JOIN_MS
+      await world.wait.until('divided', 0, () => (isSettled() ? '' : 'the queues keep changing hands'))
     }
     this.#queues = await wholeQueues(world)
     const keyed = (way: Way) =>
@@ -172,6 +173,7 @@ export class FaultRun {
 
   async #outlast(sick: string): Promise<void> {
     const { world, fault } = this
+    // The length of an absence is the fault itself, and the clients measure it in real time.
     const reach = (ms: number) => sleep(Math.max(0, this.#beganMs + ms - performance.now()))
     const absenceMs = ABSENCE_MS[this.circumstances.absence]
     const tied = this.#loops.filter(loop => loop.key?.queue.brokerName === sick && loop.way !== 'oneway')
@@ -189,7 +191,7 @@ export class FaultRun {
     await serviceReceives(world, readable)
   }
 
-  /** @param isOverdue whether a master was away for so long that its keys have moved, and the queues were divided anew */
+  /** @param isOverdue whether a master was away for so long that its keys and the group's queues have moved */
   async #check(isOverdue: boolean): Promise<void> {
     const { world, fault } = this
     const { model, service, trace } = world

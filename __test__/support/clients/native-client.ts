@@ -100,7 +100,7 @@ export class NativeClient implements Client {
       consumerGroup: request.group,
       serializeType: this.serializeType,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-      // As long as that of Java's members. A connection that times out stays in Apache's list of members for two minutes.
+      // The same as in Java's members. Apache's broker lists a connection that has timed out for two minutes.
       mqClientApiTimeout: 30_000,
       pollNameServerInterval: 1_000,
       persistConsumerOffsetInterval: 200

@@ -140,7 +140,7 @@ for (const field of FIELDS) {
       assert.deepEqual(await places(), before)
     })
 
-    it('has the same place for a producer that starts meanwhile, if the name server tells of the master', async t => {
+    it('has the same place for a producer that starts meanwhile, if the name server reports the master', async t => {
       const { b, leave, startProducer } = installation(t, { tellsOfAbsence: true })
       const running = await startProducer(field)
       const before = await running()

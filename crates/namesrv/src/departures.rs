@@ -1,5 +1,5 @@
-//! The masters that have just left. A client that starts meanwhile learns of them with the route, so it gives keys and queues the
-//! same places as the clients that saw them leave.
+//! The masters that have just left. A client that starts meanwhile learns of them with the route, so it gives keys
+//! and queues the same places as the clients that saw them leave.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

@@ -17,7 +17,7 @@ pub(crate) const MAX_FIELD_BYTES: usize = 512;
 pub(crate) const MAX_FILTER_SERVER_BYTES: usize = 4096;
 /// Broker names.
 pub(crate) const MAX_BROKERS: usize = 10_000;
-/// Masters that are remembered after they have left, and the topics of them all. The one that left first is forgotten first.
+/// Masters that are remembered after they have left, and the topics of them all. The oldest is forgotten first.
 pub(crate) const MAX_ABSENT_MASTERS: usize = 256;
 pub(crate) const MAX_ABSENT_TOPICS: usize = 1_000_000;
 /// Brokers that register over one connection: when it closes, all topics are scanned for each of them.

@@ -275,7 +275,7 @@ export class StartOffset {
     return stored.find(offset => offset >= 0) ?? end
   }
 
-  /** The subscription is this member's, or an earlier one that a note tells of. */
+  /** The subscription is this member's, or an earlier one that a note records. */
   async #endWhenSubscribed(mq: MessageQueue): Promise<number> {
     const end = this.startsAtCurrentEnd(mq) ? await maxOffset(this.#instance, mq, undefined) : undefined
     if (end !== undefined && this.startsAtCurrentEnd(mq)) return end.toNumber()

@@ -25,6 +25,7 @@ async function afterFreeze(t: TestContext) {
       unlockBatchMQ: async () => void (master.isLocked = false)
     }
   }
+  // `ClientInstance` has private fields, so no partial double fits its type.
   const claims = new QueueClaims(instance as unknown as ClientInstance, 'cg', () => undefined)
   t.after(() => claims.close())
   await claims.claim(MQ)

@@ -1,5 +1,6 @@
 //! Which brokers of a route are replica groups on the same nodes. They share their topics, so one of them tells the queues of another
-//! that is away, and ordering keys and deduplication ids keep their places. Our client does the same (`ts/route/whole-route.ts`).
+//! that is away, and ordering keys and deduplication ids keep their places.
+//! Our client does the same (`ts/route/whole-route.ts`).
 //!
 //! Each replica registers the names of all groups of its node as filter servers, which every name server passes on in routes.
 

@@ -118,7 +118,9 @@ mod tests {
         for name in ["a", "b", "c"].map(str::to_owned) {
             let queue_data =
                 QueueData { broker_name: name.clone(), perm: 6, write_queue_nums: 4, ..Default::default() };
-            if let Some(absent_ms) = absent_ms.filter(|_| name == "b") {
+            if name == "b"
+                && let Some(absent_ms) = absent_ms
+            {
                 route.absent_masters.push(AbsentMaster { absent_ms, has_grpc_port: true, queue_data });
                 continue;
             }

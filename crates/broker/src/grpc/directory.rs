@@ -35,7 +35,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Whether routes have lacked it for so long that its message groups move. It still has its share, so that no others do.
+    /// Whether routes have lacked it for so long that its message groups move. It keeps its share, so no others do.
     pub(super) fn is_overdue(&self) -> bool {
         self.absence.is_some_and(|absence| absence.duration() >= MAX_ABSENCE)
     }
@@ -47,7 +47,7 @@ struct Absence {
     noticed_at: Instant,
     /// Before that, according to a name server.
     earlier: Duration,
-    /// Whether the latest route told of it. Apache's name server does not, nor one that has just restarted.
+    /// Whether the latest route reported it. Apache's name server does not, nor one that has just restarted.
     is_told: bool,
 }
 
@@ -181,7 +181,7 @@ impl Directory {
         route
     }
 
-    /// Whether a broker has left the topic's route for a reason that is not known: it may be down, or have lost the topic.
+    /// Whether a broker has left the topic's route for an unknown reason: it may be down, or have lost the topic.
     fn has_untold_absence(&self, topic: &str) -> bool {
         let is_untold = |target: &Target| target.absence.is_some_and(|absence| !absence.is_told);
         self.topics.read().get(topic).is_some_and(|entry| entry.targets.iter().any(is_untold))

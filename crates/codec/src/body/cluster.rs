@@ -13,7 +13,7 @@ pub const MASTER_ID: i64 = 0;
 pub const REPLICA_GROUP_SCHEME: &str = "group://";
 /// Marks the entry of a list of filter servers that is the address of the broker's gRPC port.
 pub const GRPC_SCHEME: &str = "grpc://";
-/// A master that has been away for this long no longer has a place among a topic's queues (`ts/client/absent-masters.ts`).
+/// After this absence, a master has no place among a topic's queues (`ts/client/absent-masters.ts`).
 pub const RETIRED_AFTER: Duration = Duration::from_secs(600);
 
 /// Response body of GET_ROUTEINFO_BY_TOPIC (105), `TopicRouteData.java`.
@@ -86,7 +86,7 @@ pub struct QueueData {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterInfo {
-    /// Not Apache's: the brokers whose master has just left. One that a route does not tell of has lost that topic.
+    /// Not Apache's: the brokers whose master has just left. One that a route does not report has lost that topic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent_masters: Vec<String>,
     /// Brokers by name.

@@ -25,7 +25,7 @@ fn after_b_has_left(fixture: &Fixture) -> Peer {
     register_b(&mut b, "0");
     assert!(!String::from_utf8(a.route("T").body).unwrap().contains("absent"));
     drop(b);
-    until("the route tells of it", || !absent(&mut a, "T").is_empty());
+    until("the route reports it", || !absent(&mut a, "T").is_empty());
     a
 }
 
