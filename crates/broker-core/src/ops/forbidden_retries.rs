@@ -2,11 +2,12 @@
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::Refusal;
-use rocketmq_codec::message::decode_record;
+use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
-use rocketmq_store::{GetResult, GetStatus};
+use rocketmq_store::GetResult;
 
 use super::access::authorize_retries;
+use super::retain::{Judgment, retain};
 use super::send::back::to_dead_letters;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -27,37 +28,47 @@ pub(super) fn screen(
     if authorize_retries(core, channel, topic, &records[start..], Actions::SUB).is_ok() {
         return Ok(());
     }
-    let (mut end, mut count) = (start, 0);
-    while end < records.len() {
-        let (record, size) = decode_record(&records[end..], false).map_err(Refusal::system_error)?;
-        let Err(refusal) = authorize_retries(core, channel, topic, &records[end..end + size], Actions::SUB) else {
-            (end, count) = (end + size, count + 1);
-            continue;
-        };
-        result.next_begin_offset = record.queue_offset;
-        if count == 0 {
-            let consumers = &core.clients.consumers;
-            let is_abandoned = core.meta.is_master()
-                && names::pull_owner(topic) == Some(group)
-                && consumers.is_member(group, channel)
-                && channel.authorize(Resource::group(group), Actions::SUB).is_ok()
-                && properties::get(&record.properties, name::RETRY_TOPIC)
-                    .is_some_and(|origin| !consumers.subscribes(group, origin));
-            if !is_abandoned {
-                return Err(refusal);
-            }
-            // The group's commit follows it in the log.
-            let _ticket = to_dead_letters(core, group, record.physical_offset, None)?;
-            tracing::warn!(
-                group,
-                cause = refusal.remark,
-                "a retry of a topic that the group has left becomes a dead letter"
-            );
-            (result.status, result.next_begin_offset) = (GetStatus::NoMatchedMessage, record.queue_offset + 1);
+    let (mut is_first, mut has_dropped) = (true, false);
+    retain((records, start), result, |record, bytes| {
+        // If a later filter then found nothing, the offset would stay, and the next read would copy it again.
+        if has_dropped {
+            return Ok(Judgment::Stop);
         }
-        break;
-    }
-    (result.count, result.bytes) = (count, end - start);
-    records.truncate(end);
+        let begins_read = std::mem::take(&mut is_first);
+        let Err(refusal) = authorize_retries(core, channel, topic, bytes, Actions::SUB) else {
+            return Ok(Judgment::Keep);
+        };
+        if !begins_read {
+            return Ok(Judgment::Stop);
+        }
+        if !is_abandoned(core, channel, (group, topic), record) {
+            return Err(refusal);
+        }
+        // The group's commit follows it in the log.
+        let _ticket = to_dead_letters(core, group, record.physical_offset, None)?;
+        tracing::warn!(
+            group,
+            cause = refusal.remark,
+            "a retry of a topic that the group has left becomes a dead letter"
+        );
+        has_dropped = true;
+        Ok(Judgment::Drop)
+    })?;
     Ok(())
+}
+
+/// Whether a member reads its group's own retry of a topic that no member subscribes to any more.
+fn is_abandoned(
+    core: &Core,
+    channel: &dyn ClientChannel,
+    (group, topic): (&str, &str),
+    record: &MessageRecord<'_>,
+) -> bool {
+    let consumers = &core.clients.consumers;
+    core.meta.is_master()
+        && names::pull_owner(topic) == Some(group)
+        && consumers.is_member(group, channel)
+        && channel.authorize(Resource::group(group), Actions::SUB).is_ok()
+        && properties::get(&record.properties, name::RETRY_TOPIC)
+            .is_some_and(|origin| !consumers.subscribes(group, origin))
 }

@@ -14,6 +14,7 @@ pub mod pop;
 pub mod pull;
 pub mod query;
 pub mod quotas;
+mod retain;
 pub mod schedules;
 pub mod send;
 mod spent;

@@ -2,9 +2,10 @@
 //! They stay in the log, and must not show a message that has expired or was purged.
 
 use rocketmq_codec::Refusal;
-use rocketmq_codec::message::{MessageRecord, decode_record};
-use rocketmq_store::{GetResult, GetStatus, IndexKey, StoreError};
+use rocketmq_codec::message::MessageRecord;
+use rocketmq_store::{GetResult, IndexKey, StoreError};
 
+use super::retain::{Judgment, retain};
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::checkpoints::SourceName;
@@ -68,20 +69,8 @@ pub(super) fn hide_removed(
     if !names::WAITING_TOPICS.contains(&topic) && names::pull_owner(topic).is_none_or(|owner| owner == group) {
         return Ok(());
     }
-    let (mut at, mut end) = (start, start);
-    while at < records.len() {
-        let (record, size) = decode_record(&records[at..], false).map_err(Refusal::system_error)?;
-        if is_removed(core, &record)? {
-            (result.count, result.bytes) = (result.count - 1, result.bytes - size);
-        } else {
-            records.copy_within(at..at + size, end);
-            end += size;
-        }
-        at += size;
-    }
-    records.truncate(end);
-    if result.count == 0 && result.status == GetStatus::Found {
-        result.status = GetStatus::NoMatchedMessage;
-    }
+    retain((records, start), result, |record, _| {
+        Ok(if is_removed(core, record)? { Judgment::Drop } else { Judgment::Keep })
+    })?;
     Ok(())
 }

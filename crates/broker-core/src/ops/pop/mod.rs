@@ -20,6 +20,7 @@ use super::backlog::{check_may_block, is_old};
 use super::clients::offsets::starts_in_memory;
 use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
+use super::retain::{Judgment, retain};
 use super::{spent, verdict};
 use crate::context::Core;
 use crate::error::store_error;
@@ -432,24 +433,12 @@ impl<'a> Reading<'a> {
                 return Ok(result.next_begin_offset);
             }
         }
+        if self.stop_at_others(at, &mut result)? && result.count == 0 {
+            return Ok(offset);
+        }
         while at < self.records.len() {
             let (record, size) = decode_record(&self.records[at..], false).map_err(Refusal::system_error)?;
             let messages = &mut self.popped.messages;
-            let is_moving = self.checked.prioritized.iter().any(|topic| topic == Origin::of(&record).topic());
-            if is_moving {
-                self.core.groups.mover.lock().iter().for_each(Unparker::unpark);
-            }
-            if is_moving
-                || is_for_others_only(self.request.wanted(), &self.checked.rivals, &self.records[at..at + size])
-            {
-                (result.next_begin_offset, result.count) = (record.queue_offset, messages.len() - first);
-                result.bytes -= self.records.len() - at;
-                self.records.truncate(at);
-                if messages.len() == first {
-                    return Ok(offset);
-                }
-                break;
-            }
             messages.push(PoppedMessage {
                 record: at..at + size,
                 reconsume_times: attempts::retries_used(name, record.reconsume_times),
@@ -469,5 +458,21 @@ impl<'a> Reading<'a> {
         let next_offset = result.next_begin_offset;
         self.batches.push(Batch { topic, queue_id, messages: first..self.popped.messages.len(), result });
         Ok(next_offset)
+    }
+
+    /// Ends the read, whose records begin at `start`, before a message that is for another member or is about to move.
+    /// Returns whether there is one.
+    fn stop_at_others(&mut self, start: usize, result: &mut GetResult) -> Result<bool, Refusal> {
+        let (core, wanted, CheckedPop { rivals, prioritized, .. }) = (self.core, self.request.wanted(), self.checked);
+        if rivals.is_empty() && prioritized.is_empty() {
+            return Ok(false);
+        }
+        retain((self.records, start), result, |record, bytes| {
+            if prioritized.iter().any(|topic| topic == Origin::of(record).topic()) {
+                core.groups.mover.lock().iter().for_each(Unparker::unpark);
+                return Ok(Judgment::Stop);
+            }
+            Ok(if is_for_others_only(wanted, rivals, bytes) { Judgment::Stop } else { Judgment::Keep })
+        })
     }
 }

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::MessageQueue;
+use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
-use rocketmq_codec::message::{MessageRecord, decode_record};
-use rocketmq_store::{GetResult, GetStatus};
+use rocketmq_store::GetResult;
 
 use super::PullRequest;
 use super::check::Permitted;
@@ -22,6 +22,7 @@ use crate::group::wants;
 use crate::message::failure;
 use crate::message::origin::Origin;
 use crate::names;
+use crate::ops::retain::{Judgment, retain};
 use crate::ops::send::back::{defer, give_up_deferring};
 use crate::subscription::Subscription;
 
@@ -61,17 +62,14 @@ pub(super) fn screen(
     }
     let is_orderly = !permitted.rivals.all.is_empty() && is_orderly(core, pull);
     let newer_own = if permitted.rivals.all.is_empty() { None } else { newer_own_filter(core, pull) };
-    let (mut at, mut end, mut count, mut is_stopped, mut has_stored) = (0, 0, 0, false, false);
-    while at < records.len() && !is_stopped {
-        let (message, size) = decode_record(&records[at..], false).map_err(Refusal::system_error)?;
-        let (record, offset, position) = (at..at + size, message.queue_offset, message.physical_offset);
-        at += size;
+    let mut has_stored = false;
+    let is_stopped = retain((records, 0), result, |message, bytes| {
+        let (offset, position) = (message.queue_offset, message.physical_offset);
         if copied.binary_search(&position).is_ok() {
-            continue;
+            return Ok(Judgment::Drop);
         }
-        let bytes = &records[record.clone()];
         let fate = if has_retries {
-            fate_of_retry(core, pull, &message, bytes)
+            fate_of_retry(core, pull, message, bytes)
         } else if permitted.rivals.all.is_empty() || wants(&permitted.subscription, bytes) {
             Fate::Deliver
         } else if newer_own.as_ref().is_some_and(|own| wants(own, bytes)) {
@@ -85,15 +83,8 @@ pub(super) fn screen(
         };
         // The group's commit follows a copy in the log, so nothing has to wait for its ticket.
         let _ticket = match fate {
-            Fate::Deliver => {
-                records.copy_within(record, end);
-                (end, count) = (end + size, count + 1);
-                continue;
-            }
-            Fate::Stop => {
-                (result.next_begin_offset, is_stopped) = (offset, true);
-                continue;
-            }
+            Fate::Deliver => return Ok(Judgment::Keep),
+            Fate::Stop => return Ok(Judgment::Stop),
             _ if !core.meta.is_master() => return Err(core.not_master()),
             Fate::Defer(deferrals) => defer(core, queue.group, position, deferrals)?,
             Fate::DeadLetter(cause) => {
@@ -107,12 +98,8 @@ pub(super) fn screen(
         };
         deferred.note_copy(queue, offset, position);
         has_stored = true;
-    }
-    records.truncate(end);
-    (result.count, result.bytes) = (count, end);
-    if count == 0 {
-        result.status = GetStatus::NoMatchedMessage;
-    }
+        Ok(Judgment::Drop)
+    })?;
     if has_stored {
         core.waiters.wake_arrived(&mut Vec::new());
     }
