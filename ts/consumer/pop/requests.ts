@@ -99,6 +99,7 @@ export class ProxyRefusal extends NotSupportedError {}
 /**
  * A retry topic of pull mode is read in order, one batch at a time, because that writes no checkpoint. On Apache's broker a
  * checkpoint for such a topic stops redelivery for all groups (`common/KeyBuilder.java#parseNormalTopic` throws).
+ * Our broker moves those messages to the POP retry topic, and leaves only what no pop of their topic would return.
  */
 export function isReadInOrder(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX)

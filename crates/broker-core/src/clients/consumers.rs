@@ -149,6 +149,7 @@ impl ConsumerGroupInfo {
             group: group.to_owned(),
             topics: self.filters.topics().cloned().collect(),
             declares_pop: !self.popping.is_empty(),
+            pop_filters: self.filters.of_any(&self.popping),
             has_popped: self.has_popped.load(Ordering::Relaxed),
         })
     }
@@ -220,6 +221,8 @@ pub(crate) struct Reading {
     pub(crate) topics: Vec<String>,
     /// A member's heartbeat says that it pops.
     pub(crate) declares_pop: bool,
+    /// The valid filters of such members, each once.
+    pub(crate) pop_filters: Vec<Arc<Subscription>>,
     /// A pop has arrived since the first member joined.
     pub(crate) has_popped: bool,
 }

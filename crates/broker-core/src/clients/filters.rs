@@ -1,6 +1,6 @@
 //! The filters of a group's members, and which of them is current.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use rocketmq_codec::body::SubscriptionData;
@@ -38,6 +38,15 @@ impl Filters {
     /// The filters that the members have on a topic, each once.
     pub(super) fn distinct(&self, topic: &str) -> impl Iterator<Item = &Arc<Subscription>> {
         self.distinct.get(topic).into_iter().flatten().map(|(subscription, _)| subscription)
+    }
+
+    /// The valid filters that any of these members has, each once.
+    pub(super) fn of_any(&self, members: &HashSet<u64>) -> Vec<Arc<Subscription>> {
+        let is_of = |member: u64, filter: &Arc<Subscription>| {
+            self.of_member(member, &filter.data.topic).is_some_and(|own| Arc::ptr_eq(own, filter))
+        };
+        let valid = self.distinct.values().flatten().map(|(each, _)| each).filter(|each| each.filter.is_ok());
+        valid.filter(|each| members.iter().any(|member| is_of(*member, each))).cloned().collect()
     }
 
     /// Whether so many members all subscribe to the same topics.

@@ -30,6 +30,7 @@ use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::derived::DerivedState;
 use crate::limits;
+use crate::pipeline::delivery::Delivery;
 use crate::pipeline::writer::{Ticket, Writer};
 use crate::services::runner::Attempt;
 pub(crate) use in_flight::SourceName;
@@ -195,6 +196,24 @@ impl Checkpoints {
         }
         state.log.mark_offsets_moved(writer, revive_queue, &stored);
         Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(revive_queue), ticket: stored.ticket })
+    }
+
+    /// Stores the copies of a group's messages before `next_offset`, and moves its offset there. A record in the same
+    /// append has the offset, so that the messages are not copied again after a crash or a failover.
+    pub(crate) fn store_move<'w>(
+        &'w self,
+        copies: Delivery<'w>,
+        source: &SourceName,
+        next_offset: i64,
+    ) -> Result<(), Refusal> {
+        let (writer, mut state) = (&*self.writer, self.lock()?);
+        let (mut records, revive_queue) = (Records::after(writer, copies), state.log.revive_queue_for(0));
+        records.moved(&state.log, revive_queue, source, next_offset)?;
+        let stored = records.store()?;
+        state.log.skip(&stored);
+        writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, next_offset);
+        state.log.mark_offsets_moved(writer, revive_queue, &stored);
+        Ok(())
     }
 
     fn renewer(&self, channel: Option<&Arc<dyn ClientChannel>>) -> Option<Renewer> {

@@ -76,6 +76,10 @@ pub(super) struct AckRecord<'a> {
     pub(super) broker_name: Option<Cow<'a, str>>,
     #[serde(rename = "c", alias = "consumerGroup")]
     pub(super) group: Cow<'a, str>,
+    /// Only in the record of a move, which ends no checkpoint: where the group continues in the queue. Apache's broker
+    /// and earlier releases ignore it.
+    #[serde(rename = "no", skip_serializing_if = "Option::is_none")]
+    pub(super) next_offset: Option<i64>,
     #[serde(rename = "pt", alias = "popTime")]
     pub(super) pop_time: i64,
     #[serde(rename = "q", alias = "queueId")]
@@ -83,5 +87,19 @@ pub(super) struct AckRecord<'a> {
     #[serde(rename = "so", alias = "startOffset")]
     pub(super) start_offset: i64,
     #[serde(rename = "t", alias = "topic")]
+    pub(super) topic: Cow<'a, str>,
+}
+
+/// What a checkpoint or the record of a move says about its group's offset.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct OffsetRecord<'a> {
+    #[serde(rename = "c")]
+    pub(super) group: Cow<'a, str>,
+    #[serde(rename = "no")]
+    pub(super) next_offset: Option<i64>,
+    #[serde(rename = "q")]
+    pub(super) queue_id: i32,
+    #[serde(rename = "t")]
     pub(super) topic: Cow<'a, str>,
 }

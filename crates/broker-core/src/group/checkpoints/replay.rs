@@ -5,7 +5,9 @@ use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::{Refusal, json};
 
 use super::in_flight::{InFlight, Place, PopCheckpoint, SourceName};
-use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
+use super::record::{
+    ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord, OffsetRecord,
+};
 use super::revive_log::{ReviveLog, ReviveQueue};
 use super::uptime_ms;
 use crate::error::store_error;
@@ -64,7 +66,8 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
     Ok(is_complete)
 }
 
-/// Moves the groups' offsets as the pops before a position of the commit log did, so that no later replay repeats those.
+/// Moves the groups' offsets as the pops and moves before a position of the commit log did, so that no later replay
+/// repeats those.
 pub(crate) fn replay_pops_before(writer: &Writer, position: i64) -> Result<(), Refusal> {
     let (topic, mut buffer) = (names::revive_topic(&writer.meta.config().broker_cluster_name), Vec::new());
     for queue in writer.store.queues_of(&topic) {
@@ -80,8 +83,8 @@ pub(crate) fn replay_pops_before(writer: &Writer, position: i64) -> Result<(), R
                 // A promotion reads these records again, and reports those that are damaged.
                 let message = read_record(&writer.store, entry.physical_offset, &mut buffer)?;
                 if let Some(message) = message
-                    && properties::get(&message.properties, name::TAGS) == Some(CHECKPOINT_TAG)
-                    && let Ok(record) = json::from_slice::<CheckpointRecord<'_>>(message.body)
+                    && matches!(properties::get(&message.properties, name::TAGS), Some(CHECKPOINT_TAG | ACK_TAG))
+                    && let Ok(record) = json::from_slice::<OffsetRecord<'_>>(message.body)
                     && let Some(next) = record.next_offset
                     && !writer.store.is_deleted(&record.topic, entry.physical_offset)
                 {
@@ -142,7 +145,11 @@ fn apply(
         tag @ (ACK_TAG | BATCH_ACK_TAG) => {
             let record: AckRecord<'_> = json::from_slice(message.body).ok()?;
             let source = SourceName::new(&record.group, &record.topic, record.queue_id);
-            if let Some((_, checkpoint)) = in_flight.find(&source, record.start_offset, record.pop_time) {
+            if let Some(next) = record.next_offset {
+                if moves_offset && !writer.store.is_deleted(&source.topic, message.physical_offset) {
+                    writer.meta.offsets.replay_pop(&source.group, &source.topic, source.queue_id, next);
+                }
+            } else if let Some((_, checkpoint)) = in_flight.find(&source, record.start_offset, record.pop_time) {
                 let offsets = if tag == ACK_TAG { &[record.offset][..] } else { &record.batch };
                 let bits = checkpoint.pending_among(offsets.iter().copied());
                 in_flight.end(&source, record.start_offset, record.pop_time, bits);

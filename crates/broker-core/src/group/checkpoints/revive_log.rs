@@ -259,6 +259,25 @@ impl<'w> Records<'w> {
         self.push(log, revive_queue, tag, &body)
     }
 
+    /// Adds the record that a group's messages before `next_offset` have moved to another topic. It is an ack of no
+    /// checkpoint, because a checkpoint for `%RETRY%<group>` would stop all redeliveries on Apache's broker.
+    pub(super) fn moved(
+        &mut self,
+        log: &ReviveLog,
+        revive_queue: usize,
+        source: &SourceName,
+        next_offset: i64,
+    ) -> Result<(), Refusal> {
+        let record = AckRecord {
+            group: source.group.as_str().into(),
+            next_offset: Some(next_offset),
+            queue_id: source.queue_id,
+            topic: source.topic.as_str().into(),
+            ..AckRecord::default()
+        };
+        self.push(log, revive_queue, ACK_TAG, &json::to_vec(&record))
+    }
+
     /// Adds an ack as Apache's broker writes it, for a checkpoint that may still be in the timer wheel: it comes out
     /// after the checkpoint.
     pub(super) fn timed_ack(
@@ -293,6 +312,7 @@ impl<'w> Records<'w> {
             batch,
             broker_name: Some(config.broker_name.as_str().into()),
             group: source.group.as_str().into(),
+            next_offset: None,
             pop_time,
             queue_id: source.queue_id,
             start_offset,

@@ -11,7 +11,8 @@ use smol_str::SmolStr;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::group::limits::Allowance;
-use crate::group::{ReadAccess, retries, stranded};
+use crate::group::stranded::Moving;
+use crate::group::{ReadAccess, retries};
 use crate::meta::attributes;
 use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
@@ -102,8 +103,8 @@ pub(super) struct CheckedPop {
     pub(super) topics: Vec<PopTopic>,
     /// The index of a topic and one of its queues, in the order in which it reads them.
     pub(super) queues: Vec<(usize, i32)>,
-    /// It stops at retries of these topics, which are about to move ([`stranded::prioritized_topics`]).
-    pub(super) prioritized: Vec<String>,
+    /// The retries at which it stops, because they are about to move.
+    pub(super) moving: Moving,
     /// The filters of the members that want other messages than this pop.
     pub(super) rivals: Vec<Arc<Subscription>>,
     pub(super) max_retries: i32,
@@ -170,11 +171,11 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
         queues.sort_by_key(|(_, queue_id)| if config.priority_order_asc { -queue_id } else { *queue_id });
     }
     let reading = (names::pull_owner(name) == Some(group)).then(|| core.clients.consumers.reading(group)).flatten();
-    let prioritized = reading.map(|reading| stranded::prioritized_topics(&core.groups, &reading)).unwrap_or_default();
+    let moving = reading.map(|reading| Moving::of(&core.groups, &reading)).unwrap_or_default();
     let rivals = core.clients.consumers.popping(group, request.wanted());
     let limits = GroupLimits::of(&group_config.attributes);
     let max_retries = group_config.retry_max_times;
-    Ok(CheckedPop { topics, queues, prioritized, rivals, max_retries, limits, lowest_queue, ranks_retries })
+    Ok(CheckedPop { topics, queues, moving, rivals, max_retries, limits, lowest_queue, ranks_retries })
 }
 
 /// The finalizer of SplitMix64.

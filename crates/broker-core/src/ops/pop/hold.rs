@@ -240,7 +240,7 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
         }
     }
     // Nor can a pop move past a message that waits for another member, or to be moved.
-    let can_move = takes_messages && checked.rivals.is_empty() && checked.prioritized.is_empty();
+    let can_move = takes_messages && checked.rivals.is_empty() && checked.moving.is_empty();
     if is_ready && (can_move || has_messages(core, request, &mut Vec::new())?) {
         recheck.at = Some(Duration::ZERO);
     }

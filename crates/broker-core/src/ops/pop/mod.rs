@@ -28,7 +28,6 @@ use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
 use crate::group::{ReadFilter, attempts, is_for_others_only, skips};
 use crate::lanes::blocking::check_may_read_queue;
-use crate::message::origin::Origin;
 use crate::meta::offsets::Offsets;
 use crate::meta::order_info::OrderInfo;
 use crate::names;
@@ -463,12 +462,12 @@ impl<'a> Reading<'a> {
     /// Ends the read, whose records begin at `start`, before a message that is for another member or is about to move.
     /// Returns whether there is one.
     fn stop_at_others(&mut self, start: usize, result: &mut GetResult) -> Result<bool, Refusal> {
-        let (core, wanted, CheckedPop { rivals, prioritized, .. }) = (self.core, self.request.wanted(), self.checked);
-        if rivals.is_empty() && prioritized.is_empty() {
+        let (core, wanted, CheckedPop { rivals, moving, .. }) = (self.core, self.request.wanted(), self.checked);
+        if rivals.is_empty() && moving.is_empty() {
             return Ok(false);
         }
         retain((self.records, start), result, |record, bytes| {
-            if prioritized.iter().any(|topic| topic == Origin::of(record).topic()) {
+            if !moving.is_empty() && moving.includes(record, bytes) {
                 core.groups.mover.lock().iter().for_each(Unparker::unpark);
                 return Ok(Judgment::Stop);
             }
