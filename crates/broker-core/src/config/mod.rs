@@ -190,7 +190,7 @@ pub struct BrokerConfig {
     pub transaction_check_max: i32,
     /// `validateSystemTopicWhenUpdateTopic`: rejects changing or deleting system topics. Default: `true`.
     pub validate_system_topic_when_update_topic: bool,
-    /// `clearRetryTopicWhenDeleteTopic`: deleting a topic also deletes its POP retry topics. Default: `true`.
+    /// `clearRetryTopicWhenDeleteTopic`: deleting a topic also deletes its retries. Default: `true`.
     pub clear_retry_topic_when_delete_topic: bool,
     /// `defaultQueryMaxNum`: the maximum number of messages returned by a query by unique id. Default: `32`.
     pub default_query_max_num: usize,

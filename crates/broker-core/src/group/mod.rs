@@ -12,6 +12,7 @@ pub(crate) mod crashes;
 mod deferred;
 mod deletion;
 mod deletion_fence;
+pub(crate) mod dropped_retries;
 mod filter;
 pub(crate) mod gaps;
 pub(crate) mod limits;
@@ -40,6 +41,7 @@ use crashes::CrashCounts;
 use deferred::Deferred;
 use deletion_fence::DeletionFence;
 pub(crate) use deletion_fence::Fenced;
+use dropped_retries::DroppedRetries;
 pub(crate) use filter::{ReadFilter, is_for_others_only, wants};
 use gaps::Gaps;
 use limits::LimitLocks;
@@ -58,6 +60,7 @@ pub(crate) struct Groups {
     pub(crate) crashes: CrashCounts,
     pub(crate) deferred: Deferred,
     pub(crate) deletion_fence: Arc<DeletionFence>,
+    dropped_retries: DroppedRetries,
     pub(crate) gaps: Arc<Gaps>,
     limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
@@ -81,6 +84,7 @@ impl Groups {
             claims: Claims::default(),
             crashes: CrashCounts::default(),
             deferred: Deferred::default(),
+            dropped_retries: DroppedRetries::default(),
             limit_locks: LimitLocks::default(),
             pop_locks: PopLocks::default(),
             returns: Returns::default(),

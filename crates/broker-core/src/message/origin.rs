@@ -92,8 +92,8 @@ impl<'a> Origin<'a> {
         self.first_position.and_then(|text| text.parse().ok()).unwrap_or(position)
     }
 
-    /// Whether it is a delayed message or a retry, at this position of the commit log, that a purge has dropped with its topic's messages.
-    /// A recall stays, because its timer may have been stored again since.
+    /// Whether it is a delayed message or a retry, at this position of the commit log, that a purge or a deletion
+    /// has dropped with its topic's messages. A recall stays, because its timer may have been stored again since.
     pub(crate) fn is_purged(&self, store: &MessageStore, position: i64) -> bool {
         (self.is_delayed() || self.retried_by().is_some())
             && !self.is_recall

@@ -12,6 +12,7 @@ use super::lite::{Progress, bound_groups, progress};
 use super::queues::{check_stats_queues, store_time};
 use crate::context::Core;
 use crate::error::store_error;
+use crate::group::dropped_retries::Backlog;
 pub use crate::group::limits::LimitReport;
 use crate::meta::topic::Topic;
 
@@ -119,14 +120,20 @@ fn consume_stats(
     }
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums).filter(|_| lite.is_none()) {
         let committed = core.meta.offsets.backlog_start(group, topic.name(), queue_id).unwrap_or(0);
+        // Tools subtract the offsets, so these leave out the dropped retries. Neither may rise past a message that
+        // waits, because tools also store them as a group's offset.
+        let Backlog { start: committed, dropped } =
+            core.groups.backlog(group, topic.name(), queue_id, committed).map_err(store_error)?;
+        let broker_offset = core.store.max_offset(topic.name(), queue_id).map_err(store_error)? - dropped;
+        let pulled_to = topic.stats().pulled_to(group, queue_id);
         // A pop moves the offset at once. Tools show these differences as lag and in-flight count, so they must include
         // the popped messages.
         let consumer_offset = (committed - popped_in_flight(core, group, topic.name(), queue_id)).max(0);
         let wrapper = OffsetWrapper {
-            broker_offset: core.store.max_offset(topic.name(), queue_id).map_err(store_error)?,
+            broker_offset,
             consumer_offset,
             last_timestamp: store_time(core, topic.name(), queue_id, consumer_offset - 1)?,
-            pull_offset: topic.stats().pulled_to(group, queue_id).max(committed),
+            pull_offset: if dropped > 0 { pulled_to.min(broker_offset) } else { pulled_to }.max(committed),
             skipped: NonZeroI64::new(topic.stats().skipped(group, queue_id)),
         };
         stats.offset_table.insert(core.meta.queue_key(topic.name(), queue_id), wrapper);

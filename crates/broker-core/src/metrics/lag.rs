@@ -6,6 +6,7 @@ use rocketmq_codec::message::RetryKind;
 
 use super::lite::{Progress, progress_of_all};
 use crate::context::Core;
+use crate::group::dropped_retries::Backlog;
 use crate::meta::group_topics;
 use crate::names;
 use crate::stats::page::{Kind, Page, flag};
@@ -111,7 +112,9 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
         let (min, max) = core.store.offsets(&queue);
         let offset = core.meta.offsets.backlog_start(&all.group, &all.topic, queue_id).unwrap_or(min);
         all.expired += (min - offset).max(0);
-        let consumed = offset.clamp(min, max);
+        let Backlog { start: consumed, dropped } =
+            core.groups.backlog(&all.group, &all.topic, queue_id, offset.clamp(min, max)).ok()?;
+        let max = (max - dropped).max(consumed);
         // What the group's filter rejects is no work, although the group has not committed past it yet.
         let max = core.waiters.waiting_at(&all.group, &all.topic, queue_id).map_or(max, |at| at.clamp(consumed, max));
         let pulled = known.known_stats().map_or(-1, |stats| stats.pulled_to(&all.group, queue_id)).clamp(consumed, max);

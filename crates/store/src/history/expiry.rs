@@ -116,12 +116,22 @@ impl History {
     /// Removes the cutoffs that cover nothing in the log, and nothing that their topic's deletion does not cover too.
     fn forget_cutoffs_of_deleted_topics(&self) {
         let log_start = self.log_start();
-        for (name, position) in self.cutoffs.all().iter().filter(|(_, position)| **position <= log_start) {
+        // The deletion does not cover the topic's retries, which the archive may keep for longer than the log.
+        let copies_start = self.archived_retries_start().unwrap_or(i64::MAX).min(log_start);
+        let start_of = |name: &str| if name.ends_with(COPIES_SUFFIX) { copies_start } else { log_start };
+        for (name, position) in self.cutoffs.all().iter().filter(|(name, position)| **position <= start_of(name)) {
             let topic = name.trim_end_matches(COPIES_SUFFIX);
             if self.deleted_topics.covers(topic, position - 1) {
                 self.cutoffs.set(name, 0);
             }
         }
+    }
+
+    /// The archive has no record of a retry topic before this position.
+    fn archived_retries_start(&self) -> Option<i64> {
+        let catalog = self.archive.catalog();
+        let retry_topics = catalog.topics().filter(|(topic, _)| topic.starts_with("%RETRY%"));
+        retry_topics.filter_map(|(topic, _)| Some(catalog.objects_of(topic).next()?.description.log_file)).min()
     }
 
     /// Drops the messages that were stored before a time and lie before the log position `limit`.

@@ -7,7 +7,7 @@ use rocketmq_codec::Refusal;
 
 use super::reset_offset::save_offsets;
 use crate::context::Core;
-use crate::group::Fenced;
+use crate::group::{Fenced, dropped_retries};
 use crate::meta::creators::Kind;
 use crate::meta::journal::Key;
 use crate::names;
@@ -165,10 +165,13 @@ fn delete_queues(core: &Core, Doomed { topics, spared_from }: &Doomed) -> Attemp
             _ => deleted.push(topic.as_str()),
         }
     }
-    core.store.delete_topics(&deleted)?;
-    for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| deleted.contains(&&**topic)) {
-        core.meta.journal.note(|| Key::Deletion { topic, position });
-    }
+    dropped_retries::with_topics(&core.writer, topics, *spared_from, || {
+        core.store.delete_topics(&deleted)?;
+        for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| deleted.contains(&&**topic)) {
+            core.meta.journal.note(|| Key::Deletion { topic, position });
+        }
+        Ok(())
+    })?;
     topics.iter().for_each(|topic| core.meta.topics.set_unfinished(topic, false));
     Ok(())
 }

@@ -12,7 +12,7 @@ use rocketmq_codec::{Refusal, response_code};
 use super::check::no_such_group;
 use crate::context::Core;
 use crate::deduplication::marks::mark_failed;
-use crate::group::{attempts, retries};
+use crate::group::{attempts, dropped_retries, retries};
 use crate::message::batch::InnerMessage;
 use crate::message::duplicates::Checks;
 use crate::message::failure;
@@ -151,6 +151,11 @@ fn store_copy(
         || core.clients.consumers.subscribes(&back.group, retry_topic.name());
     let mut retried_after = None;
     if has_attempts && is_read && queues > 0 && level > 0 {
+        // A dead letter outlives its topic, and so can be replayed to a new one of that name.
+        let is_replay = has_origin && read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX);
+        if !is_replay && dropped_retries::is_of_deleted_topic(&core.store, origin, back.offset) {
+            return Ok((Ticket::default(), 0));
+        }
         let queue_id = (message.queue_offset % i64::from(queues)) as i32;
         let mut schedule = |delay| delivery.schedule(copy(retry_topic.name(), queue_id, Some(delay))).map(|()| delay);
         let scheduled = match back.delay_ms {
