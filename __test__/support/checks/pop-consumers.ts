@@ -224,6 +224,29 @@ export function popConsumers(server: () => PopServer, kind: 'ours' | 'apache' | 
     assert.equal((await deadLetters('PopReplay', 1)).at(-1)!.failure?.name, 'DeliveryLimitError')
   })
 
+  it('a replay keeps the dead letters of a deleted topic, and does not create that again', async t => {
+    if (isProxy) return t.skip('the proxy cannot pop a retry topic')
+    const [group, deleted] = [fullName('PopKept'), fullName('PopDeleted')]
+    for (const topic of ['PopDeleted', 'PopKept']) {
+      await topicWith(producer, topic, 1, [topic])
+      await using failing = await simple(topic, { consumerGroup: 'PopKept' })
+      await failing.nack((await receive(failing, 1))[0]!, { error: new NonRetryableError() })
+    }
+    const [letter] = await deadLetters('PopKept', 2)
+    await admin.topics.delete(deleted)
+    const refusal = /topic \S*PopDeleted, which was deleted.*create the topic again/
+    for (const onlyGroup of [false, true]) {
+      await assert.rejects(admin.messages.replayOne(letter!, group, { onlyGroup }), refusal)
+      const sent: string[] = []
+      const onSent = (each: MessageExt) => void sent.push(textOf(each))
+      await assert.rejects(admin.messages.replay(group, { onlyGroup, all: true, onSent }), refusal)
+      assert.deepEqual(sent, ['PopKept'])
+    }
+    assert.ok(!(await admin.topics.list()).includes(deleted))
+    await topicWith(producer, 'PopDeleted', 1, [])
+    assert.equal(await admin.messages.replay(group), 1)
+  })
+
   it('three workers share one queue, and a slow job delays no other', async t => {
     await topicWith(producer, 'PopWorkers', 1, [])
     const slow = gateway()

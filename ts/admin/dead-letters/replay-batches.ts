@@ -3,7 +3,7 @@ import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { originOf } from '../../message/origin.js'
 import { timers } from '../../timers.js'
-import { type GroupRedelivery, republish } from '../messages/redelivery.js'
+import { type GroupRedelivery, checkOrigins, republish } from '../messages/redelivery.js'
 import { type AdminCallOptions, type AdminRequests, unlessRefused } from '../requests/requests.js'
 
 /** A killed process repeats at most one batch. */
@@ -64,7 +64,14 @@ export class ReplayBatches {
   /** Sends a batch, and waits until every send has ended. */
   async send(batch: readonly MessageExt[]): Promise<Outcome[]> {
     const startMs = timers.now()
-    const outcomes = await Promise.all(batch.map(letter => this.#sendOne(letter)))
+    // For each batch, because a topic may be deleted during a long replay.
+    const errors = await checkOrigins(this.#requests, batch, this.#redelivery?.group, {})
+    const outcomes = await Promise.all(
+      batch.map(async letter => {
+        const error = errors.get(letter)
+        return error === undefined ? this.#sendOne(letter) : { letter, error }
+      })
+    )
     if (timers.now() - startMs > SLOW_BATCH_MS) this.#size = Math.ceil(batch.length / 2)
     else this.#size = Math.min(Math.max(this.#size, 2 * batch.length), this.#maxSize)
     return outcomes

@@ -25,7 +25,7 @@ import { countReasons } from '../dead-letters/failure-reasons.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
 import { queueOf, readQueue } from '../requests/read-queue.js'
-import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.js'
+import { GroupRedelivery, checkOrigins, republish, sendCopy, sendMessage } from './redelivery.js'
 import type { NextTimers, NextTimersOptions } from './timers.js'
 import { nextTimers, recallTimer } from './timers.js'
 import type { ReplayOptions, ReplaySelection } from '../dead-letters/replay.js'
@@ -336,10 +336,14 @@ export class MessageAdmin {
    * `replay()` in `letters`.
    *
    * @returns the `msgId` of the copy
+   * @throws InvalidArgumentError if the message names no original topic, or that topic was deleted
    */
   async replayOne(message: MessageExt, group: string, options: ReplayOptions = {}): Promise<string> {
     checkMessage(message)
-    if (options.onlyGroup !== true) return (await republish(this.#requests, message, options)).msgId
+    const onlyGroup = options.onlyGroup === true ? group : undefined
+    const error = (await checkOrigins(this.#requests, [message], onlyGroup, options)).get(message)
+    if (error !== undefined) throw error
+    if (onlyGroup === undefined) return (await republish(this.#requests, message, options)).msgId
     const redelivery = await GroupRedelivery.open(this.#requests, this.#clients, group, options)
     const { msgId, diverted } = await redelivery.send(message, options)
     if (diverted !== undefined) await redelivery.send(diverted, options)
@@ -358,7 +362,7 @@ export class MessageAdmin {
    * @returns how many were sent
    * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
    *   read their retry topic (pull consumers, broadcasting and lite groups). Also at the end, if dead letters were skipped because they cannot be
-   *   sent, such as one without an original topic; these stay pending
+   *   sent, such as one whose topic was deleted; these stay pending
    */
   async replay(group: string, options: ReplayOptions & ReplaySelection = {}): Promise<number> {
     options.letters?.forEach(checkMessage)

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { checkedSignal, abortable } from '../../abort-listeners.js'
+import { wrapNamespace } from '../../client/namespace.js'
 import { Bulk } from '../../client/send/bulk.js'
 import { findMessage } from '../../client/stored-messages.js'
 import { checkSendTopic } from '../../client/validators.js'
@@ -9,7 +10,8 @@ import {
   InvalidArgumentError,
   NotSupportedError,
   RouteError,
-  TimeoutError
+  TimeoutError,
+  excerpt
 } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { createUniqueId } from '../../message/message-id.js'
@@ -37,6 +39,38 @@ function requireOrigin(message: MessageExt): string {
   const topic = originOf(message)
   if (topic !== undefined) return topic
   throw new InvalidArgumentError(`message ${message.msgId} does not name its original topic: use resend() with a topic`)
+}
+
+/**
+ * The errors of the dead letters whose topic no longer exists. A send would create that topic again, and a replay to
+ * one group would bring back what was deleted.
+ *
+ * @param onlyGroup the group, if only that one gets the dead letters
+ */
+export async function checkOrigins(
+  requests: AdminRequests,
+  letters: readonly MessageExt[],
+  onlyGroup: string | undefined,
+  options: AdminCallOptions
+): Promise<Map<MessageExt, InvalidArgumentError>> {
+  // If the lookup is refused, the send reports what is wrong. A replay to one group may not need that permission.
+  const isMissing = async (topic: string): Promise<boolean> => {
+    const lookup = requests.instance.nameServerApi.getTopicRoute(topic, requests.limits(options))
+    return (await unlessRefused(lookup.then(route => route === undefined))) === true
+  }
+  // Java's orderly consumer leaves out its namespace, and Apache's broker does not add it.
+  const namespace = onlyGroup?.includes('%') === true ? onlyGroup.split('%')[0] : undefined
+  const errors = new Map<MessageExt, InvalidArgumentError>()
+  for (const topic of new Set(letters.map(originOf))) {
+    if (topic === undefined || !(await isMissing(topic))) continue
+    if (namespace !== undefined && !(await isMissing(wrapNamespace(namespace, topic)))) continue
+    const error = new InvalidArgumentError(
+      `cannot replay a dead letter of topic ${excerpt(topic)}, which was deleted or has no running broker; ` +
+        'create the topic again and repeat the replay, or discard the dead letter'
+    )
+    for (const letter of letters) if (originOf(letter) === topic) errors.set(letter, error)
+  }
+  return errors
 }
 
 /** Options of a send. */
@@ -102,8 +136,9 @@ export function sendCopy(
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
   // The broker takes the schedule of an ordinary user's copy from the stored message, so it has to be the one that has
-  // that.
-  const brokerName = message.schedule && message.brokerName
+  // that. A copy for one group becomes an ordinary job, and is deleted with its topic, only on a broker with that topic.
+  const staysOnBroker = message.schedule !== undefined || topic.startsWith(RETRY_PREFIX)
+  const brokerName = staysOnBroker ? message.brokerName : undefined
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties, brokerName })
 }
 
@@ -139,13 +174,13 @@ async function checkNotLite(
  * group gets a send-back of the stored dead letter instead.
  */
 export class GroupRedelivery {
+  readonly group: string
   readonly #requests: AdminRequests
-  readonly #group: string
   #holdsLocks: boolean
 
   private constructor(requests: AdminRequests, group: string, holdsLocks: boolean) {
     this.#requests = requests
-    this.#group = group
+    this.group = group
     this.#holdsLocks = holdsLocks
   }
 
@@ -178,7 +213,7 @@ export class GroupRedelivery {
 
   /** The topic that the next copy is sent to; undefined if dead letters are sent back instead. */
   get topic(): string | undefined {
-    return this.#holdsLocks ? undefined : retryTopicOf(this.#group)
+    return this.#holdsLocks ? undefined : retryTopicOf(this.group)
   }
 
   /**
@@ -192,14 +227,14 @@ export class GroupRedelivery {
       const address = await requests.masterAddress(queueOf(letter), options)
       await requests.instance.brokerApi.consumerSendMessageBack(
         address,
-        this.#group,
+        this.group,
         letter,
         SEND_BACK,
         requests.limits(options)
       )
       return { msgId: letter.msgId }
     }
-    const retryTopic = retryTopicOf(this.#group)
+    const retryTopic = retryTopicOf(this.group)
     const { msgId, offsetMsgId } = await sendCopy(
       requests,
       letter,
@@ -214,7 +249,7 @@ export class GroupRedelivery {
         throw error
       }
     )
-    if (stored?.topic !== deadLetterTopicOf(this.#group)) return { msgId }
+    if (stored?.topic !== deadLetterTopicOf(this.group)) return { msgId }
     this.#holdsLocks = true
     return { msgId, diverted: stored }
   }
