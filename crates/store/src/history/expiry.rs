@@ -118,10 +118,16 @@ impl History {
         let log_start = self.log_start();
         // The deletion does not cover the topic's retries, which the archive may keep for longer than the log.
         let copies_start = self.archived_retries_start().unwrap_or(i64::MAX).min(log_start);
-        let start_of = |name: &str| if name.ends_with(COPIES_SUFFIX) { copies_start } else { log_start };
-        for (name, position) in self.cutoffs.all().iter().filter(|(name, position)| **position <= start_of(name)) {
-            let topic = name.trim_end_matches(COPIES_SUFFIX);
-            if self.deleted_topics.covers(topic, position - 1) {
+        for (name, &position) in &*self.cutoffs.all() {
+            let is_obsolete = match name.strip_suffix(COPIES_SUFFIX) {
+                // A deletion sets it a moment after its own position. A topic that was made again may keep it.
+                Some(topic) => {
+                    position <= copies_start
+                        && (self.deleted_topics.covers(topic, position - 1) || self.queues.of_topic(topic).is_empty())
+                }
+                None => position <= log_start && self.deleted_topics.covers(name, position - 1),
+            };
+            if is_obsolete {
                 self.cutoffs.set(name, 0);
             }
         }
