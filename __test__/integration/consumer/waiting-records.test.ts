@@ -61,7 +61,8 @@ async function heldUp(options: Partial<PushConsumerOptions> = {}, filter = '*', 
       goOn()
       await until('all are received', () => received.length >= numbers.length)
       assert.deepEqual(received, numbers)
-      assert.equal(waitingBodies(), 0)
+      // The consumer still runs, and the body of any response counts until JavaScript has fetched it.
+      await untilNothingWaits()
     },
     [Symbol.asyncDispose]: () => consumer.shutdown()
   }
