@@ -21,7 +21,7 @@ export class Login {
     // A browser's first request has none; that is no guess.
     if (given === undefined) return 'refused'
     if (timingSafeEqual(digest(Buffer.from(given, 'base64')), this.#expected)) return 'accepted'
-    this.#throttle.noteFailure(address)
+    this.#throttle.noteFailure(address, given)
     return 'refused'
   }
 }

@@ -114,19 +114,20 @@ export class Callers {
    * @throws Problem
    */
   admit(caller: Caller, address: string, logIn: () => Promise<void>): Promise<void> {
-    const attempt = async (): Promise<void> => {
-      this.#checkThrottle(address)
-      await logIn().catch((error: unknown) => {
-        this.#throttle.noteFailure(address)
-        throw error
-      })
-    }
     const known = this.#logins.get(caller)
     if (known !== undefined) return known
-    if (caller.options.credentials === undefined) {
+    const { credentials } = caller.options
+    if (credentials === undefined) {
       const asked = logIn().finally(() => this.#logins.delete(caller))
       this.#logins.set(caller, asked)
       return asked
+    }
+    const attempt = async (): Promise<void> => {
+      this.#checkThrottle(address)
+      await logIn().catch((error: unknown) => {
+        this.#throttle.noteFailure(address, `${credentials.accessKey}:${credentials.secretKey}`)
+        throw error
+      })
     }
     const login = (this.#turns.get(address) ?? Promise.resolve()).then(attempt)
     const end = (): void => {
@@ -152,7 +153,8 @@ export class Callers {
   /** Behind a balancer all have one address, so this is not asked for the users who are at work. */
   #checkThrottle(address: string): void {
     if (!this.#throttle.isBlocked(address)) return
-    throw new Problem('throttled', 'this address has sent ten wrong passwords in a minute', { retryAfterSeconds: 60 })
+    const detail = 'this address has sent ten different wrong passwords in a minute'
+    throw new Problem('throttled', detail, { retryAfterSeconds: 60 })
   }
 
   async close(): Promise<void> {

@@ -127,6 +127,14 @@ describe('the gateway', () => {
     assert.deepEqual([await send(as('admin')), await send(as('shop'))], [429, 201])
   })
 
+  it('takes an outdated password that is repeated for one guess', async () => {
+    await using gateway = await start()
+    const send = async (headers: Record<string, string>) =>
+      (await call(gateway, MESSAGES, { body: 'x', headers })).status
+    for (let repeat = 0; repeat < 12; repeat++) assert.equal(await send(as('admin', 'outdated')), 401)
+    assert.equal(await send(as('shop')), 201)
+  })
+
   it('counts guesses that come at once, and accepts a reader that has got no message yet', async () => {
     await using gateway = await start()
     const follow = async (headers: Record<string, string>) => {
