@@ -17,6 +17,8 @@ import { Query } from './query.js'
 
 /** A broker's default `maxMessageSize`. */
 const MAX_BODY_BYTES = 4 * 1024 * 1024
+/** A cursor in a URL takes up to 10 bytes for each queue, and a broker can have 65,535 queues of a topic. */
+const MAX_HEADER_BYTES = 1024 * 1024
 
 /** Options of a console. */
 export interface ConsoleOptions {
@@ -57,8 +59,7 @@ export class Console {
     this.#token = write ? randomBytes(32).toString('hex') : undefined
     const root = dirname(require.resolve('rocketmq-native/package.json'))
     this.#page = readFileSync(join(root, 'dist/console/page.html'), 'utf8')
-    // The cursor of a topic with many queues makes a long URL.
-    const limits = { maxHeaderSize: 64 * 1024 }
+    const limits = { maxHeaderSize: MAX_HEADER_BYTES }
     this.#server = https === undefined ? createServer(limits) : createHttpsServer({ ...limits, ...https })
     if (maxConnections !== undefined) this.#server.maxConnections = maxConnections
     this.#server.on('request', (request, response) => {

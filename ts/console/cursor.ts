@@ -1,3 +1,4 @@
+import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { Admin } from '../admin/admin.js'
 import { type AdminCallOptions, unlessRefused } from '../admin/requests/requests.js'
 import type { QueueStats } from '../admin/topics/topics.js'
@@ -8,6 +9,9 @@ import type { Query } from './query.js'
 
 /** An offset for each queue of a topic, by `broker:queueId`. The page holds it between requests, so the server keeps no state. */
 export type Cursor = ReadonlyMap<string, number>
+
+/** Of the JSON of a cursor. That is enough for several brokers with the most queues that a topic can have. */
+const MAX_CURSOR_BYTES = 8 * 1024 * 1024
 
 /** A position in a queue, within its stored range. */
 export interface Position {
@@ -58,18 +62,29 @@ async function rangeOf(admin: Admin, queue: MessageQueue, options: AdminCallOpti
   return { queue, minOffset, maxOffset, lastUpdateTimestamp: 0 }
 }
 
+/** The text of a cursor. It is compressed because it travels in URLs, and a topic may have thousands of queues. */
+export function cursorText(offsets: readonly (readonly [name: string, offset: number])[]): string {
+  return deflateRawSync(JSON.stringify(offsets)).toString('base64url')
+}
+
 /** The parameter `cursor`. @throws InvalidArgumentError if it is malformed */
 export function cursorOf(query: Query): Cursor | undefined {
   const text = query.optional('cursor')
   if (text === undefined) return undefined
   try {
-    const entries = JSON.parse(text) as [string, number][]
+    const entries = JSON.parse(jsonOf(text)) as [string, number][]
     if (entries.every(([key, offset]) => typeof key === 'string' && Number.isSafeInteger(offset)))
       return new Map(entries)
   } catch {
     // Reported below.
   }
   throw new InvalidArgumentError('cursor must be a value from an earlier response')
+}
+
+/** A link that was saved from an earlier release has the JSON itself. */
+function jsonOf(cursor: string): string {
+  if (cursor.startsWith('[')) return cursor
+  return inflateRawSync(Buffer.from(cursor, 'base64url'), { maxOutputLength: MAX_CURSOR_BYTES }).toString()
 }
 
 /** Where reading backwards starts: at `cursor`, else at the time `before`. */

@@ -1,7 +1,7 @@
 import type { Admin } from '../admin/admin.js'
 import { MAX_LISTED } from '../admin/topics/lite-topics.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
-import { cursorOf } from './cursor.js'
+import { cursorOf, cursorText } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
@@ -36,5 +36,5 @@ export async function tailLiteTopic(admin: Admin, query: Query, options: AdminCa
     for await (const message of admin.liteTopics.readRange(topic, { ...stats, minOffset }, options))
       rows.unshift(rowOf(message))
   }
-  return { rows, skipped, cursor: JSON.stringify(brokers.map(({ brokerName, maxOffset }) => [brokerName, maxOffset])) }
+  return { rows, skipped, cursor: cursorText(brokers.map(({ brokerName, maxOffset }) => [brokerName, maxOffset])) }
 }

@@ -9,7 +9,7 @@ import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
 import { MessageConst } from '../message/properties.js'
 import type { Cursor, Position } from './cursor.js'
-import { endOf, positionsAt } from './cursor.js'
+import { cursorText, endOf, positionsAt } from './cursor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import { previewOf, readableBody } from './readable-body.js'
@@ -124,7 +124,7 @@ function olderThan(parts: readonly Part[], taken: ReadonlyMap<Part, number>): { 
       count === part.rows.length ? part.from : (part.rows[count - 1]?.queueOffset ?? part.offset)
     ] as const
   })
-  return parts.every(({ min }, at) => older[at]![1] <= min) ? {} : { older: JSON.stringify(older) }
+  return parts.every(({ min }, at) => older[at]![1] <= min) ? {} : { older: cursorText(older) }
 }
 
 /** The details of one message. */

@@ -1,7 +1,7 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { InvalidArgumentError } from '../errors.js'
-import { endOf, positionsAt } from './cursor.js'
+import { cursorText, endOf, positionsAt } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
@@ -42,7 +42,7 @@ export async function search(admin: Admin, query: Query, options: AdminCallOptio
     next.offset = from
   } while (rows.length < PAGE_ROWS && scanned < STEP_MESSAGES && bytes < STEP_BYTES && performance.now() < deadlineMs)
   const remaining = queues.reduce((sum, { offset, min }) => sum + offset - min, 0)
-  return { rows, scanned, remaining, cursor: JSON.stringify(queues.map(({ name, offset }) => [name, offset])) }
+  return { rows, scanned, remaining, cursor: cursorText(queues.map(({ name, offset }) => [name, offset])) }
 }
 
 /** @throws InvalidArgumentError if it is missing or too long */

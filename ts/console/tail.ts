@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
-import { cursorOf, positionsAt } from './cursor.js'
+import { cursorOf, cursorText, positionsAt } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
@@ -22,6 +22,6 @@ export async function tail(admin: Admin, query: Query, options: AdminCallOptions
   return {
     rows: rows.sort((a, b) => b.storeTimestamp - a.storeTimestamp || b.queueOffset - a.queueOffset),
     skipped: arrived - rows.length,
-    cursor: JSON.stringify(positions.map(({ name, max }) => [name, max]))
+    cursor: cursorText(positions.map(({ name, max }) => [name, max]))
   }
 }

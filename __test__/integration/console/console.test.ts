@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Console } from '../../../ts/console/console.js'
-import type { GroupPage, SearchStep, TopicDetails } from '../../../ts/console/types.js'
+import type { GroupPage, MessagePage, SearchStep, TopicDetails } from '../../../ts/console/types.js'
 import { Admin, LiteTopicConsumer, type Server, startServer } from '../../../ts/index.js'
 import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { ask, describeConsole, startConsole, tokenOf } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
-import { sendTexts, startProducer } from '../../support/clients/clients.js'
+import { numbered, sendTexts, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
@@ -29,6 +29,27 @@ describe('the console', () => {
   after(async () => {
     await page.close()
     await server.shutdown()
+  })
+
+  it('pages through a topic with thousands of queues, also by a link that an earlier release has made', async () => {
+    await using admin = await startAdmin(server, { mqClientApiTimeout: 30_000 })
+    await admin.topics.create('Wide', { readQueueNums: 3_000, writeQueueNums: 3_000 })
+    await using producer = await startProducer(server, { sendMsgTimeout: 30_000 })
+    await sendTexts(producer, 'Wide', numbered('wide', 60))
+    const pageAt = async (cursor: string): Promise<MessagePage> => {
+      const { status, text } = await ask(`${page.url}/api/messages?topic=Wide&cursor=${encodeURIComponent(cursor)}`)
+      assert.equal(status, 200, text)
+      return JSON.parse(text)
+    }
+    const first = await until('the first page is full', () =>
+      pageAt('').then(found => found.rows.length === 50 && found)
+    )
+    const second = await pageAt(first.older!)
+    assert.deepEqual([...first.rows, ...second.rows].map(({ preview }) => preview).toSorted(), numbered('wide', 60))
+    const { brokerName, queueId } = first.rows[0]!
+    const withoutNewest = await pageAt(JSON.stringify([[`${brokerName}:${queueId}`, 0]]))
+    assert.ok(withoutNewest.rows.every(row => row.queueId !== queueId))
+    await admin.topics.delete('Wide')
   })
 
   describeConsole('on our name server and broker', () => server.nameServerAddress)
