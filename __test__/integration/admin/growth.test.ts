@@ -1,5 +1,7 @@
 /** The work of the tools follows what was asked for. It is counted in requests and bytes. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { endOf } from '../../../ts/console/cursor.js'
 import { readBack } from '../../../ts/console/messages.js'
@@ -12,9 +14,12 @@ import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { succeeds } from '../../support/cli.js'
 import { numbered, startAdmin, startProducer } from '../../support/clients/clients.js'
+import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
 
 const KIB = 1024
+const UNKNOWN_CODE = 9_999
+const MAIN = join(repositoryRoot(), 'dist/cli/main.js')
 
 class Traffic implements RPCHook {
   /** Of the bodies of responses. */
@@ -123,6 +128,42 @@ describe('among 300 groups', () => {
       assert.equal((await admin.groups.config(changed.at(-1)!, server.brokerAddress))?.retryQueueNums, 2)
     })
   }
+
+  for (const [broker, lacksSingleGroups, group] of [
+    ['one that lists all groups', false, names[40]!],
+    ['one that cannot return a single group either', true, names[41]!]
+  ] as const) {
+    it(`apply does not turn on a group that is turned off while it runs: ${broker}`, async () => {
+      const traffic = new TrafficWithWholeTables()
+      const rpcHook: RPCHook = {
+        doBeforeRequest(address, request) {
+          traffic.doBeforeRequest(address, request)
+          if (lacksSingleGroups && request.code === RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG)
+            Object.assign(request, { code: UNKNOWN_CODE })
+          const isFirstChange = request.code === RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP && !isTurnedOff
+          if (isFirstChange) turnOff()
+        },
+        doAfterResponse() {}
+      }
+      let isTurnedOff = false
+      function turnOff(): void {
+        isTurnedOff = true
+        execFileSync(process.execPath, [
+          MAIN,
+          'groups',
+          'update',
+          group,
+          '--no-enabled',
+          '-n',
+          server.nameServerAddress
+        ])
+      }
+      await using applying = await startAdmin(server, { rpcHook, mqClientApiTimeout: 30_000 })
+      await applying.apply(declared([...names.slice(0, 40), group], { retryMaxTimes: lacksSingleGroups ? 7 : 6 }))
+      const { consumeEnable, retryMaxTimes } = (await admin.groups.config(group, server.brokerAddress))!
+      assert.deepEqual([consumeEnable, retryMaxTimes], [false, lacksSingleGroups ? 7 : 6])
+    })
+  }
 })
 
 describe('a replay', () => {
@@ -214,7 +255,9 @@ describe('a replay', () => {
     await giveUp('ByKey', bodies, body => ({ KEYS: body }))
     const once = await measure(({ messages }) => messages.deadLetterReasons('ByKey'))
     const invoke = t.mock.method(RemotingClient.prototype, 'invoke')
-    await succeeds(['dlq', 'replay', '-g', 'ByKey', '--key', 'm0000', '-n', server.nameServerAddress])
+    await succeeds(['dlq', 'replay', '-g', 'ByKey', '--key', 'm0000', '-n', server.nameServerAddress], {
+      stdio: 'pipe'
+    })
     const reads = invoke.mock.calls.filter(({ arguments: [, { code }] }) => code === RequestCode.READ_MESSAGES)
     assert.equal(reads.length, once.reads)
     assert.deepEqual(await bodiesIn('ByKey', 1), ['m0000'])

@@ -1,8 +1,8 @@
 /** Reads single groups. The request for one (352) would create it (`subscription/SubscriptionGroupManager.java`). */
 import { RequestCode } from '../../remoting/request-code.js'
 import { type PagedTable, readPages } from '../requests/pages.js'
-import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
-import type { ResponseBody } from '../requests/response-body.js'
+import { type AdminCallOptions, type AdminRequests, unlessRefused } from '../requests/requests.js'
+import { ResponseBody } from '../requests/response-body.js'
 
 /** The groups of a broker. */
 export const GROUP_TABLE: PagedTable = {
@@ -33,10 +33,7 @@ export async function readGroupOrAll(
   return found
 }
 
-/**
- * Looks up many groups for one task. A broker that returns all groups is asked only once, so use a new finder to read a
- * group again after a change.
- */
+/** Looks up many groups for one task. A broker that returns all groups is asked for them only once. */
 export class GroupFinder {
   readonly #requests: AdminRequests
   readonly #firstResponses = new Map<string, Promise<FoundGroups>>()
@@ -45,13 +42,29 @@ export class GroupFinder {
     this.#requests = requests
   }
 
-  /** Undefined if the broker does not have the group. */
+  /** Undefined if the broker does not have the group. The settings may be as old as this finder. */
   async find(group: string, address: string, options: AdminCallOptions): Promise<ResponseBody | undefined> {
     const first = this.#firstResponses.get(address)
-    // A whole table has at least the system groups.
-    if (first !== undefined && (await first).size > 1) return (await first).get(group)
+    if (first !== undefined && isWholeTable(await first)) return (await first).get(group)
     const response = readGroupOrAll(this.#requests, address, group, options)
     if (first === undefined) this.#firstResponses.set(address, response)
     return (await response).get(group)
   }
+
+  /** As {@link find}, with the settings of this moment. An update writes them all back. */
+  async findCurrent(group: string, address: string, options: AdminCallOptions): Promise<ResponseBody | undefined> {
+    const first = this.#firstResponses.get(address)
+    if (first === undefined || !isWholeTable(await first)) return this.find(group, address, options)
+    if (!(await first).has(group)) return undefined
+    // The group exists, so this request creates nothing. Apache's 4.x does not have it.
+    const code = RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG
+    const response = await unlessRefused(this.#requests.invoke(address, code, { fields: { group } }, options))
+    if (response !== undefined) return ResponseBody.parse('the group settings', response.body)
+    return (await readGroupOrAll(this.#requests, address, group, options)).get(group)
+  }
+}
+
+/** A whole table has at least the system groups. */
+function isWholeTable(groups: FoundGroups): boolean {
+  return groups.size > 1
 }

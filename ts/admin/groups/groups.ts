@@ -310,7 +310,7 @@ export class GroupAdmin {
   async #find(group: string, broker: string, options: FindOptions): Promise<ResponseBody | undefined> {
     const { address } = await this.#requests.broker(broker, options)
     const finder = options[GROUP_FINDER]
-    if (finder !== undefined) return finder.find(group, address, options)
+    if (finder !== undefined) return finder.findCurrent(group, address, options)
     const found = await readGroupOrAll(this.#requests, address, group, options)
     for (const name of found.keys()) this.#seen.add(name)
     return found.get(group)
