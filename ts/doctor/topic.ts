@@ -9,6 +9,13 @@ import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 
+/** The numbers of a topic's queues on one broker. */
+interface QueueCounts {
+  readonly brokerName: string
+  readonly readQueueNums: number
+  readonly writeQueueNums: number
+}
+
 /** Whether a topic can be sent to and read. */
 export async function examineTopic(admin: Admin, topic: string): Promise<Finding[]> {
   const route = await routeOf(admin, topic)
@@ -36,22 +43,26 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
       )
     )
   }
-  const unread = route.queueDatas.filter(({ readQueueNums, writeQueueNums }) => readQueueNums < writeQueueNums)
-  if (unread.length > 0) {
-    const where = unread.map(
-      ({ brokerName, readQueueNums, writeQueueNums }) =>
-        `${brokerName}: ${writeQueueNums} written, ${readQueueNums} read`
-    )
-    findings.push(
-      fault(
-        `queues of topic ${topic} are written to and never read (${where.join('; ')})`,
-        `rocketmq-native topics update ${asArgument(topic)} --read-queues ${Math.max(...unread.map(({ writeQueueNums }) => writeQueueNums))}`
-      )
-    )
-  }
+  findings.push(...unreadQueueFindings(topic, route.queueDatas))
   if (route.brokerDatas.length > 1) findings.push(...(await retentionFindings(admin, topic)))
   if (findings.length > 0) return findings
   return [ok(`topic ${topic} has ${counted(writable.length, 'queue')} to write to and ${readable.length} to read`)]
+}
+
+/** A fault if a broker has more queues for writing than for reading. */
+export function unreadQueueFindings(topic: string, brokers: readonly QueueCounts[]): Finding[] {
+  const unread = brokers.filter(({ readQueueNums, writeQueueNums }) => readQueueNums < writeQueueNums)
+  if (unread.length === 0) return []
+  const where = unread.map(
+    ({ brokerName, readQueueNums, writeQueueNums }) => `${brokerName}: ${writeQueueNums} written, ${readQueueNums} read`
+  )
+  const written = Math.max(...unread.map(({ writeQueueNums }) => writeQueueNums))
+  return [
+    fault(
+      `queues of topic ${topic} are written to and never read (${where.join('; ')})`,
+      `rocketmq-native topics update ${asArgument(topic)} --read-queues ${written}`
+    )
+  ]
 }
 
 function absentMaster(topic: string, { queues, absentMs, isOverdue }: AbsentMaster): Finding {

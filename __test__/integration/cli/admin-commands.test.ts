@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../../ts/index.js'
 import { NOT_FOUND, allowInFile } from '../../support/background-errors.js'
 import { describeAdminCommands } from '../../support/checks/admin-commands.js'
-import { cli } from '../../support/cli.js'
+import { cli, succeeds } from '../../support/cli.js'
 import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 
 allowInFile(NOT_FOUND)
@@ -21,6 +21,17 @@ describe('the commands of administration', () => {
   after(() => server.shutdown())
 
   describeAdminCommands('at our servers', () => ({ nameServer: server.nameServerAddress }))
+
+  it('warn of queues that are written to and never read', async () => {
+    const warningsOf = async (...words: string[]): Promise<string> =>
+      (await succeeds(['topics', ...words, '-n', server.nameServerAddress])).stderr.replaceAll(/\s+/g, ' ')
+    assert.match(
+      await warningsOf('create', 'Half', '-r', '1', '-w', '2'),
+      /never read .*2 written, 1 read.*--read-queues 2/
+    )
+    assert.doesNotMatch(await warningsOf('update', 'Half', '-r', '2'), /warning/)
+    assert.match(await warningsOf('update', 'Half', '-w', '3'), /3 written, 2 read/)
+  })
 })
 
 describe('the commands of administration with two clusters', () => {

@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError } from 'commander'
+import type { Admin } from '../../admin/admin.js'
 import { addressOf } from '../../admin/servers/broker-address.js'
-import { orIfUnsupported } from '../../admin/requests/requests.js'
+import { orIfUnsupported, unlessRefused } from '../../admin/requests/requests.js'
 import type { TopicStorage } from '../../admin/topics/retention.js'
 import type { TopicConfig, TopicSettings } from '../../admin/topics/topic-settings.js'
 import type { TopicStats } from '../../admin/topics/topics.js'
@@ -183,6 +184,12 @@ interface TopicDetails extends TopicStats {
   readonly storage: TopicStorage | null
 }
 
+function configsOf(admin: Admin, topic: string, brokers: readonly BrokerData[]): Promise<TopicDetails['configs']> {
+  return Promise.all(
+    brokers.map(async data => ({ brokerName: data.brokerName, ...(await admin.topics.config(topic, addressOf(data))) }))
+  )
+}
+
 async function describe(terminal: Terminal, topic: string, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
     const load = async (): Promise<TopicDetails> => {
@@ -191,12 +198,7 @@ async function describe(terminal: Terminal, topic: string, options: Options): Pr
         admin.topics.stats(topic),
         orIfUnsupported<TopicStorage | null>(admin.topics.storage(topic), async () => null),
         admin.topics.groups(topic),
-        Promise.all(
-          route.brokerDatas.map(async data => ({
-            brokerName: data.brokerName,
-            ...(await admin.topics.config(topic, addressOf(data)))
-          }))
-        )
+        configsOf(admin, topic, route.brokerDatas)
       ])
       const queues = stats.queues.map(each => ({ ...each, priority: priorityOfQueue(each.queue, route) }))
       return { configs, groups, storage, ...stats, queues }
@@ -270,8 +272,22 @@ function settingsOf({
 
 async function create(terminal: Terminal, topic: string, options: Options): Promise<void> {
   if (options.static) return putStatic(terminal, topic, options)
-  await withAdmin(terminal, options, admin => admin.topics.create(topic, settingsOf(options), whereOf(options)))
+  await withAdmin(terminal, options, async admin => {
+    await admin.topics.create(topic, settingsOf(options), whereOf(options))
+    await warnOfUnreadQueues(terminal, admin, topic, options)
+  })
   terminal.printError(`topic ${topic} was created`)
+}
+
+/** It asks the brokers, because a count that is not given keeps its value, and the route may be outdated. */
+async function warnOfUnreadQueues(terminal: Terminal, admin: Admin, topic: string, options: Options): Promise<void> {
+  if (options.readQueues === undefined && options.writeQueues === undefined) return
+  const { unreadQueueFindings } = await import('../../doctor/topic.js')
+  const route = await unlessRefused(admin.topics.route(topic))
+  const configs = await unlessRefused(configsOf(admin, topic, route?.brokerDatas ?? []))
+  for (const { what, advice } of unreadQueueFindings(topic, configs ?? [])) {
+    terminal.printErrorWrapped(`warning: ${what}, so no consumer gets their messages; run ${advice}`)
+  }
 }
 
 async function putStatic(terminal: Terminal, topic: string, options: Options): Promise<void> {
@@ -291,11 +307,15 @@ async function update(terminal: Terminal, topic: string, options: Options): Prom
     throw new Error('no settings were given; --help lists them')
   const { retentionMs } = changes
   if (retentionMs !== undefined) {
-    return withAdmin(terminal, options, admin =>
-      changeRetention(terminal, admin, topic, { ...changes, retentionMs }, whereOf(options), options)
-    )
+    return withAdmin(terminal, options, async admin => {
+      await changeRetention(terminal, admin, topic, { ...changes, retentionMs }, whereOf(options), options)
+      await warnOfUnreadQueues(terminal, admin, topic, options)
+    })
   }
-  await withAdmin(terminal, options, admin => admin.topics.update(topic, changes, whereOf(options)))
+  await withAdmin(terminal, options, async admin => {
+    await admin.topics.update(topic, changes, whereOf(options))
+    await warnOfUnreadQueues(terminal, admin, topic, options)
+  })
   terminal.printError(`topic ${topic} was changed`)
 }
 
