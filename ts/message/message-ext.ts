@@ -46,6 +46,13 @@ const BORN_HOST = 48
  *
  * The view keeps the whole buffer in memory, which it shares with the other messages of the same response. To retain a
  * message for long, keep its {@link MessageExt.clone} or its {@link MessageExt.body}.
+ *
+ * Its fields are getters, so a spread copies none of them. Spread {@link MessageExt.toObject} to forward it.
+ *
+ * @example
+ * ```ts
+ * await producer.send({ ...received.toObject(), topic: 'Audit' }) // with its body, tags, keys and properties
+ * ```
  */
 export class MessageExt {
   readonly #buffer: Buffer
