@@ -4,13 +4,14 @@ import { mkdtempSync, readdirSync, rmSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { Admin, InvalidArgumentError, TransactionProducer, startCluster } from '../../../ts/index.js'
+import { Admin, InvalidArgumentError, TransactionProducer, VirtualClock, startCluster } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient, message as grpcMessage } from '../../support/clients/grpc.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
 import { bodiesIn, storedIn } from '../../support/clients/stored.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { setUp } from '../../support/servers/group-setup.js'
 import { makeMaster } from '../../support/servers/masters.js'
 import { until } from '../../support/until.js'
@@ -107,6 +108,19 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     rmSync(directory, { recursive: true })
     await using setup = await setUp([], { dataDir, config })
     assert.ok((await setup.producer.sendBatch(ids.map(id => withId(id)))).every(each => each.duplicate))
+  })
+
+  it('moves from memory to a file after ten minutes, however few ids there are, and is still known', async () => {
+    using dataDir = new TemporaryDirectory()
+    const clock = new VirtualClock()
+    await using setup = await setUp([topic], { dataDir: dataDir.path, clock })
+    await setup.admin.topics.update(topic, { attributes: { [WINDOW]: String(48 * 3_600_000) } })
+    await setup.producer.send(withId('a'))
+    await until('a file has the id', () => {
+      clock.advance('2m')
+      return readdirSync(join(dataDir.path, 'deduplication')).some(name => /^\d+$/.test(name))
+    })
+    assert.equal((await setup.producer.send(withId('a'))).duplicate, true)
   })
 
   it('is known after a restart although a deleted topic had the id for longer', async t => {

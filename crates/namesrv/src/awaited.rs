@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_codec::header::GetRouteInfoRequestHeader;
 use rocketmq_codec::{FLAG_ONEWAY, FrameWriter, Head, SerializeType, request_code};
@@ -11,9 +12,18 @@ use rocketmq_remoting::Connection;
 /// Limits on the number of remembered requests and on name length. Clients beyond them are not notified and must poll.
 const MAX_AWAITED: usize = 10_000;
 const MAX_TOPIC_BYTES: usize = 255;
+/// A client that needs a topic asks for it again at each poll. One that has stopped asking may stay connected for ever.
+const MAX_WAIT: Duration = Duration::from_secs(600);
 
-/// Connections by id.
-type Clients = HashMap<u64, Arc<Connection>>;
+/// By the id of their connection.
+type Clients = HashMap<u64, Waiting>;
+
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    connection: Arc<Connection>,
+    /// The running time of its last request.
+    asked_at: Duration,
+}
 
 /// The clients that wait for a topic.
 #[derive(Debug, Default)]
@@ -25,18 +35,27 @@ pub(crate) struct AwaitedTopics {
 
 impl AwaitedTopics {
     /// Registers a client for a topic's notification.
-    pub(crate) fn add(&mut self, topic: &str, client: &Arc<Connection>) {
+    pub(crate) fn add(&mut self, topic: &str, client: &Arc<Connection>, now: Duration) {
         if self.count >= MAX_AWAITED || topic.len() > MAX_TOPIC_BYTES {
             return;
         }
         let clients = self.waiting.entry(topic.to_owned()).or_default();
-        self.count += usize::from(clients.insert(client.id(), Arc::clone(client)).is_none());
+        let waiting = Waiting { connection: Arc::clone(client), asked_at: now };
+        self.count += usize::from(clients.insert(client.id(), waiting).is_none());
     }
 
     /// A client is gone.
     pub(crate) fn forget(&mut self, connection_id: u64) {
         self.waiting.retain(|_, clients| {
             self.count -= usize::from(clients.remove(&connection_id).is_some());
+            !clients.is_empty()
+        });
+    }
+
+    /// Forgets the requests that have not been repeated.
+    pub(crate) fn expire(&mut self, now: Duration) {
+        self.waiting.retain(|_, clients| {
+            self.count -= clients.extract_if(|_, waiting| waiting.asked_at + MAX_WAIT < now).count();
             !clients.is_empty()
         });
     }
@@ -65,7 +84,7 @@ pub(crate) fn tell(topics: Vec<(String, Clients)>) {
         frame.header(&GetRouteInfoRequestHeader { topic: topic.into(), accept_standard_json_only: None });
         if frame.finish().is_ok() {
             for client in clients.values() {
-                client.send(&frame_bytes);
+                client.connection.send(&frame_bytes);
             }
         }
     }

@@ -292,7 +292,7 @@ impl NameServerService {
         // The topic may have appeared between the two locks.
         let route = tables.pickup_topic_route_data(topic, now);
         if route.is_none() {
-            tables.awaited.add(topic, from);
+            tables.awaited.add(topic, from, now);
         }
         route
     }

@@ -351,6 +351,7 @@ impl RouteTables {
     /// Forgets the brokers that are silent for too long and returns their connections.
     pub(crate) fn expire(&mut self, now: Duration) -> Vec<Arc<Connection>> {
         self.departures.forget_retired(now);
+        self.awaited.expire(now);
         self.forget(now, |live| live.last_update + live.timeout < now)
     }
 

@@ -77,11 +77,12 @@ impl DeletedTopics {
         })
     }
 
-    /// Durably records that `topics` were deleted when the log ended at `end`. Drops entries with no records left:
-    /// there are none before `log_start`.
-    pub(crate) fn add(&self, topics: &[&str], end: i64, log_start: i64) -> Result<(), StoreError> {
+    /// Durably records that `topics` were deleted when the log ended at `end`. Drops the `obsolete` entries.
+    pub(crate) fn add(&self, topics: &[&str], end: i64, obsolete: &[String]) -> Result<(), StoreError> {
         self.change(|table| {
-            table.retain(|_, end| *end > log_start);
+            for topic in obsolete {
+                table.remove(topic);
+            }
             table.extend(topics.iter().map(|topic| ((*topic).to_owned(), end)));
         })
     }

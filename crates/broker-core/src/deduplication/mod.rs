@@ -349,7 +349,8 @@ impl Follower for Deduplication {
 
     fn write_index(&self, is_last: bool) -> Attempt {
         let now_ms = reached_ms(&*self.clock, self.cluster_clock.as_deref(), &self.store);
-        let written = self.files.lock().maintain(&self.index, &self.store, seconds(now_ms), is_last);
+        let written =
+            self.files.lock().maintain(&self.index, &self.store, seconds(now_ms), self.clock.uptime(), is_last);
         written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
         self.publish(&self.index.lock());
         Ok(())

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{io, mem};
 
 use parking_lot::Mutex;
@@ -22,6 +23,8 @@ const MANIFEST: &str = "manifest.json";
 /// The manifest follows the log in steps of this size, which bounds what a start has to read. At a stop the step is smaller.
 const CHECKPOINT_BYTES: i64 = 256 << 20;
 const LAST_CHECKPOINT_BYTES: i64 = 16 << 20;
+/// No entry stays in the table for longer. A table that only its size limits would grow for hours at a modest rate.
+const MAX_TABLE_AGE: Duration = Duration::from_secs(600);
 /// Memory for filters. A run without one costs each lookup a few reads.
 const MAX_FILTER_BYTES: u64 = 64 << 20;
 /// This many runs of similar size are merged, unless the result would have more entries than the limit.
@@ -51,6 +54,8 @@ pub(crate) struct Files<T> {
     /// Whether the manifest differs from that.
     is_outdated: bool,
     last_number: u64,
+    /// The uptime at which the table was first seen with an entry.
+    filling_since: Option<Duration>,
 }
 
 /// Reads every entry of a stopped broker's index.
@@ -72,7 +77,18 @@ impl<T: Copy + Default + Ord + Serialize + DeserializeOwned> Files<T> {
     fn new(fs: &Arc<dyn Fs>, directory: PathBuf) -> Self {
         let (fs, manifest) = (Arc::clone(fs), ConfigFile::new(Arc::clone(fs), directory.join(MANIFEST)));
         let (position, sealed_position, facts, sealed_facts, is_outdated, last_number) = Default::default();
-        Self { fs, directory, manifest, position, sealed_position, facts, sealed_facts, is_outdated, last_number }
+        Self {
+            fs,
+            directory,
+            manifest,
+            position,
+            sealed_position,
+            facts,
+            sealed_facts,
+            is_outdated,
+            last_number,
+            filling_since: None,
+        }
     }
 
     /// Without usable files the index is built from the position that `begin` returns.
@@ -118,6 +134,7 @@ impl<T: Copy + Default + Ord + Serialize + DeserializeOwned> Files<T> {
         index: &Mutex<Index<T>>,
         store: &MessageStore,
         horizon: u32,
+        uptime: Duration,
         is_last: bool,
     ) -> io::Result<()> {
         let (sealed, mut runs) = {
@@ -125,8 +142,13 @@ impl<T: Copy + Default + Ord + Serialize + DeserializeOwned> Files<T> {
             // What a power cut takes from the log is replaced by other records.
             let position = index.position(store).min(store.flushed_physical_offset());
             let step = if is_last { LAST_CHECKPOINT_BYTES } else { CHECKPOINT_BYTES };
-            let is_due = index.should_be_written() || position - self.position >= step;
+            if index.table.len() > 0 {
+                self.filling_since.get_or_insert(uptime);
+            }
+            let is_old = self.filling_since.is_some_and(|since| uptime >= since + MAX_TABLE_AGE);
+            let is_due = index.should_be_written() || is_old || position - self.position >= step;
             if is_due && index.sealed.is_none() {
+                self.filling_since = None;
                 (index.sealed, self.sealed_position) = (Some(Arc::new(mem::take(&mut index.table))), position);
                 self.sealed_facts = index.facts;
             }

@@ -66,7 +66,7 @@ impl Follower for Lite {
         // The archive's records may be in the index before the state knows their parent.
         let needed = if self.index.lock().facts.gap_end > 0 { 0 } else { needed.min().unwrap_or(0) };
         let Some(files) = &mut *self.index_files.lock() else { return Ok(()) };
-        let written = files.maintain(&self.index, &self.store, horizon(needed), is_last);
+        let written = files.maintain(&self.index, &self.store, horizon(needed), self.clock.uptime(), is_last);
         Ok(written.map_err(|error| format!("the files in lite/ cannot be written: {error}"))?)
     }
 

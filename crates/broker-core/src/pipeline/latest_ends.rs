@@ -5,7 +5,6 @@
 //! If it did not, it would be acknowledged while the end is not in the log, and the first request could still fail.
 
 use std::collections::{HashMap, HashSet};
-use std::mem;
 
 use parking_lot::{Condvar, Mutex};
 use rocketmq_codec::Refusal;
@@ -13,6 +12,11 @@ use rocketmq_codec::message::MessageRecord;
 
 use crate::lanes::blocking::check_may_block;
 use crate::message::half_message::{REMEMBERED_ENDS, TransactionKey};
+
+/// The oldest generation is evicted as a whole, so the others have to hold all that must be remembered. With this many,
+/// each fills its table well, and together they take about 3 MB.
+const GENERATIONS: usize = 4;
+const GENERATION_ENDS: usize = REMEMBERED_ENDS.div_ceil(GENERATIONS - 1);
 
 /// Recent transaction outcomes.
 #[derive(Debug, Default)]
@@ -23,9 +27,8 @@ pub(crate) struct LatestEnds {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The transaction flag of each outcome, in the current and the previous generation. The older one is evicted as a
-    /// whole.
-    outcomes: [HashMap<TransactionKey, i32>; 2],
+    /// The transaction flag of each outcome, by generation. The newest is the first.
+    outcomes: [HashMap<TransactionKey, i32>; GENERATIONS],
     /// The transactions whose end is being stored.
     claimed: HashSet<TransactionKey>,
 }
@@ -55,16 +58,16 @@ impl LatestEnds {
             check_may_block()?;
             self.claim_released.wait(&mut state);
         }
-        let [newest, before] = &mut state.outcomes;
-        if let Some(known) = newest.get(&key).or_else(|| before.get(&key)) {
+        if let Some(known) = state.outcomes.iter().find_map(|generation| generation.get(&key)) {
             return Ok(Transaction::Ended(*known));
         }
-        if newest.len() >= REMEMBERED_ENDS {
-            *before = mem::take(newest);
+        if state.outcomes[0].len() >= GENERATION_ENDS {
+            state.outcomes.rotate_right(1);
+            state.outcomes[0].clear();
         }
         // The outcome is noted before it is stored. If it were noted afterwards, a truncation in between could remove
         // the end from the log, and the transaction would still count as ended.
-        newest.insert(key, flag);
+        state.outcomes[0].insert(key, flag);
         state.claimed.insert(key);
         Ok(Transaction::Open(Claim { ends: self, key, is_stored: false }))
     }

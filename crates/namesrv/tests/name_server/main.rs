@@ -206,6 +206,30 @@ fn a_client_that_wants_to_hears_of_a_topic_when_it_appears() {
 }
 
 #[test]
+fn a_client_that_has_stopped_asking_for_a_topic_is_not_notified() {
+    let fixture = start();
+    let (mut stopped, mut asking) = (Peer::connect(&fixture), Peer::connect(&fixture));
+    let ask = |peer: &mut Peer| {
+        let asked = [("topic", "T"), ("tellWhenKnown", "true")];
+        assert_eq!(peer.call(request_code::GET_ROUTEINFO_BY_TOPIC, &asked, &[]).code, response_code::TOPIC_NOT_EXIST);
+    };
+    ask(&mut stopped);
+    for _ in 0..11 {
+        ask(&mut asking);
+        // A connection without requests would be closed.
+        stopped.topics();
+        until("the scan sleeps", || fixture.clock.pending_timers() > 0);
+        fixture.clock.advance(Duration::from_secs(60));
+    }
+    until("the scan sleeps", || fixture.clock.pending_timers() > 0);
+    let mut broker = Peer::connect(&fixture);
+    broker.register(&["U", "T"], 1);
+    assert_eq!(Command::decode(&asking.read()).unwrap().ext.get("topic"), Some("T"));
+    // `call` would find a request before its answer.
+    assert_eq!(stopped.route("T").code, response_code::SUCCESS);
+}
+
+#[test]
 fn only_new_clients_get_routes_in_strict_json() {
     let fixture = start();
     let mut peer = Peer::connect(&fixture);

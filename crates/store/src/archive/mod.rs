@@ -155,14 +155,16 @@ impl Archive {
         self.has_objects.load(Ordering::Acquire)
     }
 
-    /// The first log file of which the directory may hold records.
-    pub(crate) fn start(&self) -> Option<i64> {
-        let outdated = {
-            let Backlog { manifests, garbage } = &*self.backlog.lock();
-            let removed = garbage.values().flatten().map(|object| object.description.log_file);
-            removed.chain(manifests.first().copied()).min()
-        };
-        self.catalog().by_log_file.keys().next().copied().into_iter().chain(outdated).min()
+    /// The first log file of which the catalog has records of a topic.
+    pub(crate) fn start_of(&self, topic: &str) -> Option<i64> {
+        self.catalog().objects_of(topic).next().map(|first| first.description.log_file)
+    }
+
+    /// The first log file of which the directory may still hold records that have left the catalog.
+    pub(crate) fn removed_start(&self) -> Option<i64> {
+        let Backlog { manifests, garbage } = &*self.backlog.lock();
+        let removed = garbage.values().flatten().map(|object| object.description.log_file);
+        removed.chain(manifests.first().copied()).min()
     }
 
     /// Begins an object. Unless it is [committed](Self::commit), it has to be [discarded](Self::discard).

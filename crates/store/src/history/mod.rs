@@ -19,7 +19,7 @@ use rocketmq_log::LogReader;
 use crate::StoreError;
 use crate::archive::{Archive, Description, Listed};
 use crate::cold::ColdReads;
-use crate::cutoffs::Cutoffs;
+use crate::cutoffs::{Cutoffs, copies_of};
 use crate::deletion::DeletedTopics;
 use crate::integrity::Integrity;
 use crate::queue::Queue;
@@ -183,9 +183,24 @@ impl History {
         self.log.start() as i64
     }
 
-    /// No record before this position is left.
-    pub(crate) fn start(&self) -> i64 {
-        self.archive.start().unwrap_or(i64::MAX).min(self.log_start())
+    /// The deleted topics of which nothing is left from before their deletion: no record, no copy of one, and no cutoff.
+    /// What other topics have archived does not count, or one long retention would keep every deletion for as long.
+    pub(crate) fn obsolete_deletions(&self) -> Vec<String> {
+        // The log first: what leaves it meanwhile is in the archive by then.
+        let log_start = self.log_start();
+        let copy_topics = self.archived_topics().into_iter().filter(|topic| holds_copies(topic));
+        let copies_start = copy_topics.filter_map(|topic| self.archive.start_of(&topic)).min();
+        let common_start = [copies_start, self.archive.removed_start()].into_iter().flatten().fold(log_start, i64::min);
+        let is_obsolete = |topic: &String, end: &mut i64| {
+            let start = self.archive.start_of(topic).map_or(common_start, |own| own.min(common_start));
+            // Expiry drops such a cutoff, and needs the deletion for that.
+            let has_old_cutoff =
+                [topic, &copies_of(topic)].iter().any(|name| (1..=*end).contains(&self.cutoffs.of(name)));
+            *end <= start && !has_old_cutoff
+        };
+        let mut deletions = self.deleted_topics.all().topic_table;
+        deletions.retain(is_obsolete);
+        deletions.into_keys().collect()
     }
 
     /// Whether an object's topic was deleted, or all its messages are before the cutoff.
@@ -359,4 +374,9 @@ impl History {
         }
         self.cutoffs.save()
     }
+}
+
+/// Whether a topic has a group's retries or dead letters, which are copies of the messages of other topics.
+fn holds_copies(topic: &str) -> bool {
+    topic.starts_with("%RETRY%") || topic.starts_with("%DLQ%")
 }

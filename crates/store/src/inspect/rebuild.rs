@@ -72,7 +72,7 @@ pub fn rebuild(
     let mut former_ends = Vec::new();
     for (topic, of_topic) in &topics {
         if of_topic.recreated_at > 0 {
-            deleted_topics.add(&[topic], of_topic.recreated_at, 0)?;
+            deleted_topics.add(&[topic], of_topic.recreated_at, &[])?;
         }
         for queue_id in of_topic.queues.keys() {
             let directory = root.join("consumequeue").join(&*directories.name_of(topic)?).join(queue_id.to_string());

@@ -42,7 +42,7 @@ impl MessageStore {
         self.queues.health.ensure_running()?;
         self.dispatcher.drain();
         if !self.is_deleted(topic, end - 1) {
-            self.deleted_topics.add(&[topic], end, self.history.start())?;
+            self.deleted_topics.add(&[topic], end, &self.history.obsolete_deletions())?;
         }
         let mut queues = self.queues.of_topic(topic);
         queues.retain(|queue| queue.max_physical_offset() <= end);
@@ -83,7 +83,7 @@ impl MessageStore {
         });
         // The deletion is recorded before a file is removed. In the other order, recovery after a crash in between
         // would rebuild the queues from the log, or leave the topic with only some of them.
-        if let Err(error) = self.deleted_topics.add(&topics, end, self.history.start()) {
+        if let Err(error) = self.deleted_topics.add(&topics, end, &self.history.obsolete_deletions()) {
             self.commit_log.exclusively(|_, offsets| {
                 for slot in &closed {
                     offsets.set_closed(*slot, false);

@@ -101,8 +101,7 @@ impl MessageStore {
     pub fn stored_from(&self, topic: &str) -> i64 {
         // The log first: what leaves it meanwhile is in the archive by then.
         let log_start = self.min_physical_offset();
-        let archived = self.history.archive.catalog().objects_of(topic).next().map(|first| first.description.log_file);
-        archived.map_or(log_start, |archived| archived.min(log_start))
+        self.history.archive.start_of(topic).map_or(log_start, |archived| archived.min(log_start))
     }
 
     /// As [`stored_from`](Self::stored_from), for the messages that have not expired and were not purged.

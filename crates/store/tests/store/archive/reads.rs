@@ -125,6 +125,24 @@ fn a_purge_drops_messages_before_a_time_from_archive_and_log_and_survives_a_powe
 }
 
 #[test]
+fn a_deletion_is_remembered_only_while_a_record_or_a_copy_from_before_it_is_left() {
+    for (archived_topic, is_remembered) in [("Other", false), ("%DLQ%group", true)] {
+        let world = World::open(&FaultFs::new());
+        world.keep(&[(archived_topic, LONG)]);
+        for topic in [archived_topic, "Early"] {
+            put(world.store(), topic, 0, b"first").unwrap();
+        }
+        world.store().delete_topics(&["Early"]).unwrap();
+        world.fill(0..20);
+        world.clean();
+        assert!(world.has_one_log_file() && !world.files().is_empty());
+        world.store().delete_topics(&["Plain"]).unwrap();
+        assert_eq!(world.store().was_ever_deleted("Early"), is_remembered, "beside {archived_topic}");
+        assert!(world.store().was_ever_deleted("Plain"));
+    }
+}
+
+#[test]
 fn a_recreated_topic_does_not_see_the_archive_of_the_deleted_one() {
     for can_remove in [true, false] {
         let (world, old) = archived();
