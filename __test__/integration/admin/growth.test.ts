@@ -148,15 +148,9 @@ describe('among 300 groups', () => {
       let isTurnedOff = false
       function turnOff(): void {
         isTurnedOff = true
-        execFileSync(process.execPath, [
-          MAIN,
-          'groups',
-          'update',
-          group,
-          '--no-enabled',
-          '-n',
-          server.nameServerAddress
-        ])
+        const words = ['groups', 'update', group, '--no-enabled', '-n', server.nameServerAddress]
+        // A hook cannot wait, and the change must be over before this request leaves.
+        execFileSync(process.execPath, [MAIN, ...words], { stdio: 'pipe' })
       }
       await using applying = await startAdmin(server, { rpcHook, mqClientApiTimeout: 30_000 })
       await applying.apply(declared([...names.slice(0, 40), group], { retryMaxTimes: lacksSingleGroups ? 7 : 6 }))
