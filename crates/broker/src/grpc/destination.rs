@@ -112,8 +112,8 @@ mod tests {
     use super::super::directory::targets_in;
     use super::*;
 
-    /// The broker of each of some message groups, if `b` of three brokers has been away for this long.
-    fn owners(absent_ms: Option<u64>) -> Vec<SmolStr> {
+    /// The route of three brokers, if `b` has been away for this long.
+    fn route_without_b(absent_ms: Option<u64>) -> TopicRouteData {
         let mut route = TopicRouteData::default();
         for name in ["a", "b", "c"].map(str::to_owned) {
             let queue_data =
@@ -129,8 +129,23 @@ mod tests {
             let broker_addrs = [(0, name.clone())].into();
             route.broker_datas.push(BrokerData { broker_name: name, broker_addrs, ..Default::default() });
         }
-        let targets = targets_in("a", "T", &route, &[]);
-        (0..60).map(|index| owner(&targets, &format!("customer {index}")).unwrap().clone()).collect()
+        route
+    }
+
+    /// The broker of each of some message groups.
+    fn owners_among(targets: &[Target]) -> Vec<SmolStr> {
+        (0..60).map(|index| owner(targets, &format!("customer {index}")).unwrap().clone()).collect()
+    }
+
+    fn owners(absent_ms: Option<u64>) -> Vec<SmolStr> {
+        owners_among(&targets_in("a", "T", &route_without_b(absent_ms), &[]))
+    }
+
+    #[test]
+    fn a_broker_that_was_back_for_a_moment_is_not_overdue() {
+        let before = targets_in("a", "T", &route_without_b(Some(60_000)), &[]);
+        let now = targets_in("a", "T", &route_without_b(Some(1_000)), &Vec::from_iter(&*before));
+        assert_eq!(owners_among(&now), owners(None));
     }
 
     #[test]

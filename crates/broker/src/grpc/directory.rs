@@ -16,6 +16,8 @@ use smol_str::SmolStr;
 use crate::cluster::replica_groups::absent_queues;
 use crate::cluster::topic_routes::TopicRoutes;
 
+/// A slow response makes an absence seem this much shorter. Beyond that, the master has been back in between.
+const SAME_DEPARTURE: Duration = Duration::from_secs(5);
 const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
 const MAX_AGE: Duration = Duration::from_secs(1);
 /// How long the sends for a broker that is away wait for it. Longer than `registerNameServerPeriod` is by default.
@@ -116,7 +118,11 @@ pub(super) fn targets_in(own_name: &str, topic: &str, route: &TopicRouteData, be
     for master in route.absent_masters.iter().filter(|master| master.has_grpc_port) {
         let name = master.queue_data.broker_name.as_str();
         let remembered = targets.get(name).and_then(|target| target.absence).map(Absence::duration);
-        let earlier = Duration::from_millis(master.absent_ms).max(remembered.unwrap_or_default());
+        let reported = Duration::from_millis(master.absent_ms);
+        let earlier = match remembered {
+            Some(remembered) if remembered <= reported + SAME_DEPARTURE => remembered.max(reported),
+            _ => reported,
+        };
         let absence = Some(Absence { earlier, is_told: true, ..fresh });
         targets.insert(name, Target { absence, ..present(name, false, share(&master.queue_data)) });
     }
