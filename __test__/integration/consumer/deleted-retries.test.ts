@@ -95,6 +95,18 @@ async function deleteAmongRetries(t: Scene): Promise<void> {
   await t.untilDue('new')
 }
 
+/** What the broker shows after {@link deleteAmongRetries}. */
+async function assertGone(t: Scene): Promise<void> {
+  assert.equal(await t.lag(), 2)
+  assert.deepEqual(await bodiesOf(t.admin, retryTopic), ['kept', 'new'])
+  const states = async (key: string) =>
+    (await t.admin.messages.status('Gone', { key }, { group })).map(({ state }) => state)
+  assert.deepEqual(await states('new'), ['retrying'])
+  for (const key of ['first', 'in-a-timer']) assert.ok(!(await states(key)).includes('retrying'), key)
+  const page = await (await fetch(`http://${t.server.metricsAddress}/metrics`)).text()
+  assert.equal(/^rocketmq_consumer_lag_messages\{.*topic="%RETRY%billing".*\} (\d+)$/m.exec(page)?.[1], '2')
+}
+
 async function receivedBy(server: { nameServerAddress: string }, consumeMode: 'PULL' | 'POP', last: string) {
   await using member = await TestConsumer.start(server, { consumerGroup: group, topic: 'Gone', consumeMode })
   await until(`${last} arrives`, () => member.bodies.includes(last))
@@ -127,16 +139,6 @@ describe('the retries of a deleted topic', { concurrency: true }, () => {
 
   it('are neither lag nor found, also after a restart and a rebuild', async () => {
     using directory = new TemporaryDirectory()
-    const assertGone = async (t: Scene): Promise<void> => {
-      assert.equal(await t.lag(), 2)
-      assert.deepEqual(await bodiesOf(t.admin, retryTopic), ['kept', 'new'])
-      const states = async (key: string) =>
-        (await t.admin.messages.status('Gone', { key }, { group })).map(({ state }) => state)
-      assert.deepEqual(await states('new'), ['retrying'])
-      for (const key of ['first', 'in-a-timer']) assert.ok(!(await states(key)).includes('retrying'), key)
-      const page = await (await fetch(`http://${t.server.metricsAddress}/metrics`)).text()
-      assert.equal(/^rocketmq_consumer_lag_messages\{.*topic="%RETRY%billing".*\} (\d+)$/m.exec(page)?.[1], '2')
-    }
     const options = { dataDir: directory.path, metricsPort: 0 }
     {
       await using t = await setUp(options)

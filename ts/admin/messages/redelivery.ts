@@ -136,7 +136,8 @@ export function sendCopy(
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
   // The broker takes the schedule of an ordinary user's copy from the stored message, so it has to be the one that has
-  // that. A copy for one group becomes an ordinary job, and is deleted with its topic, only on a broker with that topic.
+  // that. A copy for one group becomes an ordinary job, and is deleted with its topic, only on a broker that has
+  // the topic.
   const staysOnBroker = message.schedule !== undefined || topic.startsWith(RETRY_PREFIX)
   const brokerName = staysOnBroker ? message.brokerName : undefined
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties, brokerName })

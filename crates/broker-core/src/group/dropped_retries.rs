@@ -1,5 +1,5 @@
-//! The retries of a deleted topic. They wait among those of other topics, in `%RETRY%<group>`, a delay level or a timer,
-//! so they cannot go with a queue.
+//! The retries of a deleted topic. They wait among those of other topics, in `%RETRY%<group>`, a delay level or a
+//! timer, so they cannot go with a queue.
 //!
 //! A deletion therefore purges them: it raises the position of the log before which the copies of the topic's messages
 //! are void. Whatever reads or stores such a copy asks [`Origin::is_purged`], so none is stored again at a later
