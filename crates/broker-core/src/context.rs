@@ -13,6 +13,7 @@ use rocketmq_store::{EpochFile, Expiry, MessageStore, RunFile};
 
 use crate::clients::Clients;
 use crate::config::BrokerConfig;
+use crate::deletion::{Deletion, Holder};
 use crate::group::Groups;
 use crate::lanes::Lanes;
 use crate::message::parsed_properties::BrokerProperties;
@@ -158,5 +159,41 @@ impl Core {
     #[inline]
     pub fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
+    }
+}
+
+impl Holder for Core {
+    fn forget(&self, deletion: Deletion<'_>) {
+        let Self {
+            groups,
+            // The writer has subscribed before this, and it or `groups` calls these.
+            writer: _,
+            store: _,
+            meta: _,
+            stats: _,
+            clients: _,
+            waiters: _,
+            // They compare the positions of their records with the deletions that the store has recorded.
+            timers: _,
+            ledger: _,
+            // A schedule waits for a new topic of the name.
+            scheduler: _,
+            // They have nothing by topic or group.
+            clock: _,
+            cluster_clock: _,
+            master_expiry: _,
+            epochs: _,
+            runs: _,
+            throttle: _,
+            stopping: _,
+            rounds: _,
+            lanes: _,
+            broker_properties: _,
+            unique_ids: _,
+            started_ms: _,
+            neighbors: _,
+            catalog_lock: _,
+        } = self;
+        groups.forget(deletion);
     }
 }

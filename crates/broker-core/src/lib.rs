@@ -9,6 +9,7 @@
 //! 4. `pipeline` is the write path.
 //! 5. `replicas`, `acks`, `deduplication`, `lite`, `waiters`, `time`, `message` and `index` are what a write consults.
 //! 6. `lanes`, `meta`, `clients`, `quota`, `stats` and `persist` are threads, tables, connections, counters and files.
+//! 7. `deletion` is the event by which all of them forget a topic or a group.
 
 #![forbid(unsafe_code)]
 
@@ -18,6 +19,7 @@ pub mod clients;
 pub mod config;
 pub mod context;
 mod deduplication;
+mod deletion;
 mod derived;
 pub mod error;
 pub mod event;

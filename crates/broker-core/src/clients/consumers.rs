@@ -13,6 +13,7 @@ use super::agreement::Agreement;
 use super::channel::{ClientChannel, ClientChannelInfo};
 use super::filters::Filters;
 use super::member_lists::{Listed, MemberLists};
+use crate::deletion::Deletion;
 use crate::subscription::{Filter, Subscription};
 
 /// One connected group.
@@ -369,6 +370,14 @@ impl ConsumerManager {
         let is_over =
             |_: &String, of: &mut Vec<Arc<Subscription>>| of.iter().all(|each| each.data.sub_version <= now_ms);
         self.expected.write().extract_if(is_over).map(|(group, _)| group).collect()
+    }
+
+    /// Forgets the expected filters of what was deleted.
+    pub(super) fn stop_expecting_of(&self, deletion: Deletion<'_>) {
+        self.expected.write().retain(|group, filters| {
+            filters.retain(|filter| !deletion.covers(group, &filter.data.topic));
+            !filters.is_empty()
+        });
     }
 
     /// Forgets the expected filters of groups that pop, if a member has a newer one. Returns those groups.

@@ -59,9 +59,9 @@ impl Deferred {
         now.saturating_sub(*self.queues.write().entry(key(queue)).or_default().stopped_at.get_or_insert(now))
     }
 
-    /// Forgets the selected groups.
-    pub(crate) fn forget(&self, is_selected: impl Fn(&str) -> bool) {
-        self.queues.write().retain(|(group, ..), _| !is_selected(group));
+    /// Forgets the selected pairs of group and topic.
+    pub(crate) fn forget(&self, is_selected: impl Fn(&str, &str) -> bool) {
+        self.queues.write().retain(|(group, topic, _), _| !is_selected(group, topic));
     }
 }
 

@@ -5,57 +5,116 @@ use std::sync::Arc;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::{Groups, limits, retries};
-use crate::meta::creators::Kind;
+use crate::deletion::{Deleted, Deletion, Holder, Offsets};
 use crate::meta::topic::Topic;
 use crate::names;
 
+impl Holder for Groups {
+    fn forget(&self, deletion: Deletion<'_>) {
+        let Self {
+            writer,
+            clients,
+            checkpoints,
+            crashes,
+            deferred,
+            gaps,
+            limit_locks,
+            // A claim or a hand-back ends with its member, and the saved filters follow those of `clients`.
+            claims: _,
+            returns: _,
+            contested: _,
+            // They have nothing by topic or group.
+            deletion_fence: _,
+            pop_locks: _,
+            mover: _,
+        } = self;
+        let is_deleted = |group: &str, topic: &str| deletion.covers(group, topic);
+        clients.forget(deletion);
+        crashes.forget(is_deleted);
+        deferred.forget(is_deleted);
+        gaps.forget(is_deleted);
+        // Messages in flight and POP retries lie before the offsets. So they stay if those do, or the group would skip
+        // them. They go first, because a pop that has its checkpoint moves the offsets too.
+        if deletion.offsets == Offsets::Deleted {
+            checkpoints.discard(|source| is_deleted(&source.group, &source.topic));
+            writer.meta.order_infos.lock().forget(is_deleted);
+        }
+        let is_decided_here = deletion.offsets != Offsets::Copied;
+        match deletion.of {
+            Deleted::Group(group) => {
+                limit_locks.forget(group);
+                if is_decided_here {
+                    self.forget_group(group, deletion.offsets == Offsets::Deleted);
+                }
+            }
+            Deleted::Topic(topic) => {
+                if is_decided_here {
+                    self.forget_topic(topic);
+                }
+                // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the name.
+                writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
+            }
+        }
+    }
+}
+
 impl Groups {
-    /// Forgets a group, with its progress if `clean_offsets`. Returns the POP retry topics that have to be deleted with it.
-    ///
-    /// Messages in flight and POP retries lie before the group's offsets. So they stay if those do, or the group would skip them.
-    pub(crate) fn forget_group(&self, group: &str, clean_offsets: bool) -> Vec<String> {
-        let meta = &self.writer.meta;
-        meta.groups.delete(group);
-        meta.creators.put(Kind::Group, group, None);
-        self.limit_locks.forget(group);
-        self.gaps.forget(|deleted, _| deleted == group);
-        self.crashes.forget(|deleted, _| deleted == group);
-        self.deferred.forget(|deleted| deleted == group);
+    /// Changes what a master replicates of a deleted group.
+    fn forget_group(&self, group: &str, clean_offsets: bool) {
         self.writer.lite.delete_group(group);
         if self.writer.lite.is_active() {
             // Its service repeats and reports a failure.
             let _ = self.writer.lite.serve(|state| self.writer.log_lite(state));
         }
-        meta.request_modes.forget(|mode| mode.consumer_group == group);
-        self.clients.fingerprints.lock().remove(group);
-        let topics = meta.topics.all();
-        topics.iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
-        let is_popped = |topic: &&Arc<Topic>| retries::is_pop_owner(topic, group);
-        let is_released = |topic: &&Arc<Topic>| clean_offsets || matches!(self.unfinished(group, topic), Ok(0));
-        let released: Vec<_> = topics.iter().filter(is_popped).filter(is_released).collect();
         if clean_offsets {
-            meta.offsets.clean_group(group);
-            self.checkpoints.discard(|source| source.group == group);
-            meta.order_infos.lock().forget(|deleted, _| deleted == group);
-            // Tools delete this topic next, unless it has the retries of others.
-            let own = meta.topics.select(&names::retry_topic(group));
-            own.filter(|own| retries::pop_owners(own).next().is_some()).inspect(|own| self.skip_all(group, own));
+            self.writer.meta.offsets.clean_group(group);
+            self.gaps.forget_stored(group, |_| true);
         }
-        released.into_iter().filter_map(|topic| self.release(group, topic)).collect()
     }
 
-    /// Refuses to delete a retry topic in which an existing group has POP retries left, unless their topic is among `all` that go.
+    /// Ends a deleted group's use of its retry topics. Returns the POP retry topics that have to be deleted with it.
+    pub(crate) fn release_group(&self, group: &str, clean_offsets: bool) -> Vec<String> {
+        let (store, meta) = (&self.writer.store, &self.writer.meta);
+        // Tools delete this topic next. The offsets in it let `check_topic_deletion` refuse that for the other owners.
+        if let Some(own) = meta.topics.select(&names::retry_topic(group))
+            && retries::pop_owners(&own).next().is_some()
+        {
+            if clean_offsets {
+                self.skip_all(group, &own);
+            } else if meta.offsets.on_topic(group, own.name()).is_empty() {
+                for queue in store.queues_of(own.name()) {
+                    meta.offsets.commit(group, own.name(), queue.queue_id(), store.offsets(&queue).0);
+                }
+            }
+        }
+        let topics = meta.topics.all();
+        let is_popped = |topic: &&Arc<Topic>| retries::is_pop_owner(topic, group);
+        let is_released = |topic: &&Arc<Topic>| clean_offsets || matches!(self.unfinished(group, topic), Ok(0));
+        topics.iter().filter(is_popped).filter(is_released).filter_map(|topic| self.release(group, topic)).collect()
+    }
+
+    /// Refuses to delete a retry topic in which a group has POP retries left, unless their topic is among `all` that go.
+    ///
+    /// Those that a deleted group has kept count only if the topic has served a group of its own name too. The request
+    /// is then a part of that other group's deletion. Otherwise somebody has chosen this very topic.
     pub(crate) fn check_topic_deletion(&self, topic: &str, all: &[String]) -> Result<(), Refusal> {
         let meta = &self.writer.meta;
         let Some(found) = meta.topics.select(topic) else { return Ok(()) };
-        for group in retries::pop_owners(&found).filter(|group| meta.groups.get(group).is_some()) {
-            let origin = names::pop_origin(topic, group).0;
-            if all.iter().any(|other| other == origin) || self.unfinished(group, &found)? == 0 {
+        let is_shared = names::pull_owner(topic).is_some_and(|owner| !meta.offsets.on_topic(owner, topic).is_empty());
+        for group in retries::pop_owners(&found) {
+            let (origin, exists) = (names::pop_origin(topic, group).0, meta.groups.get(group).is_some());
+            if !(exists || is_shared) || all.iter().any(|other| other == origin) || self.unfinished(group, &found)? == 0
+            {
                 continue;
             }
+            let remedy = if exists {
+                "reset the group's offset in it"
+            } else {
+                "create the group again, and delete it with its offsets"
+            };
             let remark = format!(
                 "topic {topic} has retries of group {group} on topic {origin}, and is deleted with either; \
-                 to discard them, reset the group's offset in it"
+                 to discard them, {remedy}"
             );
             return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
         }
@@ -73,8 +132,8 @@ impl Groups {
         topics
     }
 
-    /// Forgets what all groups have of a topic that has left the table.
-    pub(crate) fn forget_topic(&self, topic: &str) {
+    /// Changes what a master replicates of the groups of a deleted topic.
+    fn forget_topic(&self, topic: &str) {
         let (store, meta) = (&self.writer.store, &self.writer.meta);
         let reading = self.clients.consumers.groups_subscribing(topic);
         let consuming = meta.offsets.groups_of(topic);
@@ -84,14 +143,10 @@ impl Groups {
         {
             meta.offsets.redirect(group, topic, queue.queue_id(), 0);
         }
-        meta.request_modes.forget(|mode| mode.topic == topic);
-        let is_of_topic = |group: &str, source: &str| source == topic || names::pop_origin(source, group).0 == topic;
-        self.checkpoints.discard(|source| is_of_topic(&source.group, &source.topic));
-        meta.order_infos.lock().forget(is_of_topic);
-        self.gaps.forget(is_of_topic);
-        self.crashes.forget(is_of_topic);
-        // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
-        self.writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
+        for group in consuming.iter().chain(&reading) {
+            self.gaps.forget_stored(group, |of| of == topic);
+            meta.topics.end_inheritance(&names::retry_topic(group), topic);
+        }
         consuming.iter().for_each(|group| limits::wake_limited(&self.writer, group));
     }
 
@@ -108,12 +163,21 @@ impl Groups {
     /// Ends a group's use of a POP retry topic. Returns its name if nobody else uses it.
     fn release(&self, group: &str, topic: &Topic) -> Option<String> {
         let (meta, name) = (&self.writer.meta, topic.name());
-        if !retries::has_pull_owner(meta, name) && retries::pop_owners(topic).all(|owner| owner == group) {
+        if !self.serves_pulls(topic) && retries::pop_owners(topic).all(|owner| owner == group) {
             return Some(name.to_owned());
         }
         self.skip_all(group, topic);
         retries::set_pop_owner(meta, name, group, false);
         None
+    }
+
+    /// Whether a topic also has the retries of a group of its own name: one that exists, or one that was deleted without
+    /// its offsets and has some left.
+    fn serves_pulls(&self, topic: &Topic) -> bool {
+        let (meta, name) = (&self.writer.meta, topic.name());
+        let Some(owner) = names::pull_owner(name) else { return false };
+        let has_kept_offsets = || meta.offsets.topics_of(owner).iter().any(|other| other != name);
+        retries::has_pull_owner(meta, name) || has_kept_offsets() && !matches!(self.unfinished(owner, topic), Ok(0))
     }
 
     /// A shared retry topic keeps the messages of a deleted owner. This keeps them from a new one of that name.

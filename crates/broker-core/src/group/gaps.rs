@@ -152,6 +152,13 @@ impl Gaps {
         });
     }
 
+    /// Forgets the counts that [`store_for_members`](Self::store_for_members) has left for the selected topics.
+    pub(super) fn forget_stored(&self, group: &str, is_deleted: impl Fn(&str) -> bool) {
+        self.writer.meta.topics.edit(&names::retry_topic(group), |config| {
+            config.attributes.retain(|key, _| !key.strip_prefix(UNTOLD_PREFIX).is_some_and(&is_deleted));
+        });
+    }
+
     /// The time before which a retry topic has lost retries that a group had not finished; `None` if it has lost none.
     pub(crate) fn retries_lost_before_ms(&self, group: &str, topic: &str) -> Result<Option<i64>, StoreError> {
         let Writer { store, meta, clock, .. } = &*self.writer;

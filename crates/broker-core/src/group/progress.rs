@@ -64,7 +64,8 @@ impl Groups {
         if is_of_deleted_topic {
             return Ok(false);
         }
-        meta.offsets.commit_in(self.fence(queue)?, group, topic, queue_id, offset).ok_or_else(|| replaced(queue))
+        let exist = || meta.topics.contains(topic) && (meta.groups.is_copy() || meta.groups.get(group).is_some());
+        meta.offsets.commit_in(self.fence(queue)?, group, topic, queue_id, offset, exist).ok_or_else(|| replaced(queue))
     }
 
     /// The reset that a pull has to follow. A new pull, which passes its offset, ends a pending one. A held pull does not, because it

@@ -18,6 +18,7 @@ use crate::error::BrokerError;
 use crate::names;
 use crate::persist::table_file::{PendingWrite, TableFile};
 use crate::persist::{Table, Written};
+use crate::stats::topic::GroupTable;
 
 /// Forbidden to read (`PermName#INDEX_PERM_READ`).
 const READ_BIT: i32 = 1 << 2;
@@ -42,7 +43,7 @@ type Forbidden = BTreeMap<String, BTreeMap<String, i32>>;
 /// All configured consumer groups, in memory and in `config/subscriptionGroup.json`.
 #[derive(Debug)]
 pub struct SubscriptionGroupManager {
-    table: RwLock<HashMap<String, Arc<SubscriptionGroupConfig>>>,
+    pub(super) table: GroupTable,
     /// Forbidden-permission bits by group and topic.
     forbidden: ArcSwap<Forbidden>,
     data_version: Mutex<DataVersion>,
@@ -80,7 +81,7 @@ impl SubscriptionGroupManager {
             data_version = stored.data_version;
         }
         Ok(Self {
-            table: RwLock::new(table),
+            table: Arc::new(RwLock::new(table)),
             forbidden: ArcSwap::from_pointee(forbidden),
             data_version: Mutex::new(data_version),
             changes: Mutex::new(()),

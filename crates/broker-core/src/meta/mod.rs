@@ -46,6 +46,7 @@ use rocketmq_env::{Clocks, Unparker};
 use rocketmq_store::MessageStore;
 
 use crate::config::BrokerConfig;
+use crate::deletion::{Deleted, Deletion, Deletions, Holder, Offsets};
 use crate::error::BrokerError;
 use crate::persist::Table;
 use crate::persist::config_file::ConfigFile;
@@ -56,7 +57,7 @@ use advertised::Advertised;
 use checkpoint::TableCheckpoint;
 use cluster::ClusterTable;
 use consumer_filters::ConsumerFilters;
-use creators::Creators;
+use creators::{Creators, Kind};
 use delay_offsets::DelayOffsets;
 use groups::SubscriptionGroupManager;
 use journal::Journal;
@@ -120,6 +121,8 @@ pub struct Meta {
     /// SQL92 filters of groups.
     pub(crate) consumer_filters: ConsumerFilters,
     pub(crate) journal: Arc<Journal>,
+    /// Where a topic or a group that has left its table is announced.
+    pub(crate) deletions: Deletions,
     /// How much of the change log the tables have.
     pub checkpoint: TableCheckpoint,
     /// Requests to register with the name servers.
@@ -162,16 +165,18 @@ impl Meta {
         let offsets = file("consumerOffset.json").after_flush_of(store);
         // A pause or a new timing passes the times before it, whose messages have to be on disk first.
         let schedules = TableFile::new(file("schedules.json").after_flush_of(store), writer.clone());
+        let groups = SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"), journal.clone())?;
         Ok(Self {
             topics: TopicConfigManager::load(
                 &config,
                 table_file("topics.json"),
                 file("unfinishedDeletions.json"),
+                groups.table.clone(),
                 routes.clone(),
                 journal.clone(),
             )?,
             static_topics: StaticTopics::load(table_file("topicQueueMapping.json"))?,
-            groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"), journal.clone())?,
+            groups,
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
             versions: Versions::load(table_file("versions.json"))?,
             schedules: Schedules::load(schedules, journal.clone())?,
@@ -187,6 +192,7 @@ impl Meta {
             consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
             checkpoint: TableCheckpoint::load(file("changeLog.json"), writer.clone()),
             journal,
+            deletions: Deletions::default(),
             live_config,
             routes,
             advertised: OnceLock::new(),
@@ -291,5 +297,64 @@ impl Meta {
             broker_name: self.config().broker_name.clone(),
             queue_id,
         })
+    }
+}
+
+impl Holder for Meta {
+    fn forget(&self, deletion: Deletion<'_>) {
+        let Self {
+            topics,
+            request_modes,
+            creators,
+            quotas,
+            consumer_filters,
+            // The deletion begins in these.
+            static_topics: _,
+            groups: _,
+            // `Groups` has the rules for these.
+            offsets: _,
+            order_infos: _,
+            // It remembers the deletion for the other replica groups.
+            versions: _,
+            // A schedule waits for a new topic of the name.
+            schedules: _,
+            // A member trusts its lock until that expires, also in a new topic or group of the name.
+            locks: _,
+            // They have nothing by topic or group.
+            live_config: _,
+            cluster: _,
+            delay_offsets: _,
+            timer_checkpoint: _,
+            sent_timer_checkpoint: _,
+            last_backup: _,
+            journal: _,
+            deletions: _,
+            checkpoint: _,
+            routes: _,
+            advertised: _,
+            ha_address: _,
+            cluster_id: _,
+            copies_users: _,
+            broker_id: _,
+        } = self;
+        consumer_filters.forget(deletion);
+        let (kind, name) = match deletion.of {
+            Deleted::Topic(topic) => {
+                topics.forget_counters(topic);
+                // The quota itself stays, or a team could escape it by creating its topic again.
+                if let Some(account) = quotas.topic(topic) {
+                    account.forget_effects();
+                }
+                (Kind::Topic, topic)
+            }
+            Deleted::Group(group) => {
+                topics.all().iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
+                (Kind::Group, group)
+            }
+        };
+        if deletion.offsets != Offsets::Copied {
+            creators.put(kind, name, None);
+            request_modes.forget(|mode| deletion.covers(&mode.consumer_group, &mode.topic));
+        }
     }
 }

@@ -176,10 +176,12 @@ impl ConsumerOffsetManager {
 
     /// Stores an offset, a lower one too (`#commitOffset`). Returns false, and stores nothing, while a reset is pending.
     pub fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
-        self.commit_in(None, group, topic, queue_id, offset) == Some(true)
+        self.commit_in(None, group, topic, queue_id, offset, || true) == Some(true)
     }
 
-    /// As [`commit`](Self::commit), by the holder of a generation. `None` if another member has taken the queue.
+    /// As [`commit`](Self::commit), by the holder of a generation. `None` if another member has taken the queue. The
+    /// first offset of a group on a topic is stored only if both still `exist`, because a deletion may just have
+    /// removed the others.
     pub(crate) fn commit_in(
         &self,
         generation: Option<i64>,
@@ -187,8 +189,13 @@ impl ConsumerOffsetManager {
         topic: &str,
         queue_id: i32,
         offset: i64,
+        exist: impl FnOnce() -> bool,
     ) -> Option<bool> {
         let mut table = self.table.lock();
+        let is_first = !table.groups.get(group).is_some_and(|topics| topics.contains_key(topic));
+        if is_first && !exist() {
+            return Some(false);
+        }
         let standing =
             generation.map_or(Standing::Current, |number| self.judge(&mut table, number, group, topic, queue_id));
         let is_stored = standing == Standing::Current && get(&table.resets, group, topic, queue_id).is_none();
@@ -680,7 +687,7 @@ mod tests {
             6 => offsets.clean_group(group),
             7 if offset == 0 => offsets.clean_commits(topic),
             8 if offset == 0 => offsets.clean_topic(topic, std::slice::from_ref(group)),
-            9 => _ = offsets.commit_in(Some(offset), group, topic, queue_id, offset),
+            9 => _ = offsets.commit_in(Some(offset), group, topic, queue_id, offset, || true),
             10..13 => finish(offsets, group, topic, queue_id, offset),
             13 if offset == 0 => offsets.forget_all_finished(),
             _ => _ = offsets.commit(group, topic, queue_id, offset),

@@ -13,7 +13,7 @@ use super::deduplication::Policy;
 use super::{Meta, lite};
 use crate::config::BrokerConfig;
 use crate::names;
-use crate::stats::topic::TopicStats;
+use crate::stats::topic::{GroupTable, TopicStats};
 
 /// Maximum number of cached queue handles per topic. The queue count comes from a client or a file, up to `i32::MAX`,
 /// so it must not size an allocation.
@@ -47,6 +47,8 @@ pub struct Topic {
     more_queues: OnceLock<Box<[OnceLock<QueueHandle>]>>,
     /// Created on first use, and shared by all versions.
     stats: OnceLock<Arc<TopicStats>>,
+    /// For its counters.
+    groups: GroupTable,
     is_system: bool,
     is_lite: bool,
     has_priorities: bool,
@@ -57,7 +59,7 @@ pub struct Topic {
 }
 
 impl Topic {
-    pub(super) fn new(config: TopicConfig, since: u64, is_system: bool) -> Self {
+    pub(super) fn new(config: TopicConfig, since: u64, is_system: bool, groups: GroupTable) -> Self {
         let (queues, more_queues, stats, static_share) = Default::default();
         let deduplication = Policy::of(&config.attributes);
         let (is_lite, has_priorities) = (is_of_type(&config, lite::TYPE), is_of_type(&config, PRIORITY_TYPE));
@@ -68,6 +70,7 @@ impl Topic {
             queues,
             more_queues,
             stats,
+            groups,
             is_system,
             is_lite,
             has_priorities,
@@ -117,7 +120,12 @@ impl Topic {
 
     /// The next version.
     pub(super) fn with(&self, config: TopicConfig) -> Self {
-        Self { stats: Arc::clone(self.stats()).into(), ..Self::new(config, self.since, self.is_system) }
+        Self { stats: Arc::clone(self.stats()).into(), ..self.without_stats(config) }
+    }
+
+    /// The next version, whose counters begin anew.
+    pub(super) fn without_stats(&self, config: TopicConfig) -> Self {
+        Self::new(config, self.since, self.is_system, Arc::clone(&self.groups))
     }
 
     /// The configuration.
@@ -165,7 +173,10 @@ impl Topic {
 
     /// Its counters, created on first use.
     pub fn stats(&self) -> &Arc<TopicStats> {
-        self.stats.get_or_init(|| Arc::new(TopicStats::new(self.is_system, names::holds_failed_messages(self.name()))))
+        self.stats.get_or_init(|| {
+            let holds_failures = names::holds_failed_messages(self.name());
+            Arc::new(TopicStats::new(self.is_system, holds_failures, Arc::clone(&self.groups)))
+        })
     }
 
     /// Prefetches a queue for an upcoming put.

@@ -25,6 +25,7 @@ use crate::persist::config_file::ConfigFile;
 use crate::persist::snapshot::Snapshot;
 use crate::persist::table_file::{PendingWrite, TableFile};
 use crate::persist::{Table, Written};
+use crate::stats::topic::GroupTable;
 use crate::{limits, names};
 
 /// All topics of the broker, in memory and in `config/topics.json`.
@@ -58,6 +59,8 @@ pub struct TopicConfigManager {
     /// Follows the table.
     retention: Arc<Mutex<Rules>>,
     has_had_lite: AtomicBool,
+    /// For the counters of the topics.
+    groups: GroupTable,
     routes: RouteUpdates,
     journal: Arc<Journal>,
 }
@@ -89,6 +92,7 @@ impl TopicConfigManager {
         config: &BrokerConfig,
         file: TableFile,
         unfinished: ConfigFile,
+        groups: GroupTable,
         routes: RouteUpdates,
         journal: Arc<Journal>,
     ) -> Result<Self, BrokerError> {
@@ -96,14 +100,17 @@ impl TopicConfigManager {
         let own_system_topics = system.iter().map(|topic| topic.topic_name.clone()).collect();
         let mut table: HashMap<SmolStr, Arc<Topic>> = HashMap::new();
         for topic in system {
-            table.insert(SmolStr::from(&topic.topic_name), Arc::new(Topic::new(topic, 0, true)));
+            table.insert(SmolStr::from(&topic.topic_name), Arc::new(Topic::new(topic, 0, true, groups.clone())));
         }
         let mut data_version = DataVersion { timestamp: file.file().now_ms(), ..DataVersion::default() };
         if let Some(stored) = file.file().load::<TopicConfigSerializeWrapper>()? {
             for (topic_name, topic) in stored.topic_config_table {
                 let topic = TopicConfig { topic_name, ..topic };
                 let is_system = table.contains_key(&*topic.topic_name) || names::is_system_topic(&topic.topic_name);
-                table.insert(SmolStr::from(&topic.topic_name), Arc::new(Topic::new(topic, 0, is_system)));
+                table.insert(
+                    SmolStr::from(&topic.topic_name),
+                    Arc::new(Topic::new(topic, 0, is_system, groups.clone())),
+                );
             }
             data_version = stored.data_version;
         }
@@ -114,6 +121,7 @@ impl TopicConfigManager {
             has_had_lite: table.values().any(|topic| topic.is_lite()).into(),
             bytes: AtomicUsize::new(table.values().map(|topic| json_bytes(&topic.config)).sum()),
             deleting: Mutex::default(),
+            groups,
             unfinished: Snapshot::new(unfinished.load_or_reset(), unfinished, None),
             routes,
             journal,
@@ -360,9 +368,15 @@ impl TopicConfigManager {
         limits::check(self.bytes.load(Ordering::Relaxed) + added, limits::MAX_TOPIC_TABLE_BYTES + reserve, what)
     }
 
+    /// Whether a topic has left the table, and its queues are still to be deleted.
+    pub(crate) fn is_being_deleted(&self, topic: &str) -> bool {
+        let is_begun_here = self.deleting.lock().iter().any(|deleting| deleting == topic);
+        is_begun_here || self.unfinished.lock().contains(topic)
+    }
+
     /// Refuses to recreate a topic whose queues are about to be deleted: its new messages would go with them.
     pub(crate) fn check_not_deleting(&self, topic: &str) -> Result<(), Refusal> {
-        if self.deleting.lock().iter().any(|deleting| deleting == topic) || self.unfinished.lock().contains(topic) {
+        if self.is_being_deleted(topic) {
             let remark = format!("topic {topic} is being deleted; retry in a moment to create it again");
             return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
         }
@@ -439,6 +453,17 @@ impl TopicConfigManager {
             let listed = config.attributes.remove(RETRY_ORIGINS).unwrap_or_default();
             let origins: BTreeSet<_> = listed.split(',').filter(|other| self.contains(other)).chain([origin]).collect();
             config.attributes.insert(RETRY_ORIGINS.to_owned(), Vec::from_iter(origins).join(","));
+        });
+    }
+
+    /// Undoes [`inherit_retention`](Self::inherit_retention) for a deleted topic.
+    pub(crate) fn end_inheritance(&self, retry_topic: &str, origin: &str) {
+        self.edit(retry_topic, |config| {
+            let Some(listed) = config.attributes.remove(RETRY_ORIGINS) else { return };
+            let others: Vec<_> = listed.split(',').filter(|other| *other != origin).collect();
+            if !others.is_empty() {
+                config.attributes.insert(RETRY_ORIGINS.to_owned(), others.join(","));
+            }
         });
     }
 
@@ -524,6 +549,15 @@ impl TopicConfigManager {
             *topic = Arc::new(topic.with(topic.config.clone()));
         }
         self.generation.fetch_add(1, Ordering::Release);
+    }
+
+    /// For a replica that has missed the removal of a topic, and so has kept its counters for the new one of that name.
+    pub(super) fn forget_counters(&self, topic: &str) {
+        let _changing = self.changes.lock();
+        if let Some(topic) = self.table.write().get_mut(topic) {
+            *topic = Arc::new(topic.without_stats(topic.config.clone()));
+            self.generation.fetch_add(1, Ordering::Release);
+        }
     }
 
     /// Removes a topic (`#deleteTopicConfig`). It cannot be created again until [`end_deletion`](Self::end_deletion), and if the deletion
@@ -617,7 +651,7 @@ impl TopicConfigManager {
             None => {
                 let is_system = self.is_system_topic(&config.topic_name);
                 self.last_added.store(version, Ordering::Release);
-                Topic::new(config, version, is_system)
+                Topic::new(config, version, is_system, self.groups.clone())
             }
         });
         self.table.write().insert(SmolStr::from(topic.name()), Arc::clone(&topic));
@@ -696,6 +730,7 @@ mod tests {
             &config,
             TableFile::new(file("topics.json"), Parker::new(clock).unparker()),
             file("unfinishedDeletions.json"),
+            GroupTable::default(),
             RouteUpdates::channel().0,
             Arc::new(Journal::new(Parker::new(clock).unparker())),
         )

@@ -77,7 +77,7 @@ pub(super) fn own_facts(core: &Core) -> OwnFacts {
         damaged_places: damage.waiting + damage.lost,
         repaired_places,
         last_damage,
-        dropped_messages: dropped.counts.values().sum(),
+        dropped_messages: dropped.total,
         last_drop_reason: dropped.last_reason,
         removed_messages,
         last_removal_reason,

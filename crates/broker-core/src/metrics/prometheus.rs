@@ -78,7 +78,12 @@ fn broker_page(core: &Core, cluster: &ClusterView, certificates: &BTreeMap<Strin
     write_health(&mut page, &core.stats.health);
     write_damage(&mut page, core.store.damage_counts(), core.stats.health.repairs().0);
     if let Some(measures) = &core.stats.measures {
-        measures.write(&mut page);
+        let mut counted = BTreeMap::<&str, &TopicStats>::new();
+        for topic in &topics {
+            let Some(stats) = topic.known_stats() else { continue };
+            counted.insert(topic.name(), stats);
+        }
+        measures.write(&mut page, &counted);
     }
     page.into_text()
 }
@@ -196,12 +201,7 @@ fn write_timers(core: &Core, page: &mut Page) {
     let (next, behind_ms, counts, moved) = {
         let progress = core.stats.timers.progress.lock();
         let behind_ms = core.stats.since(progress.caught_up_ms);
-        (
-            progress.queue_offset,
-            behind_ms,
-            core.stats.timers.metrics.lock().timing_count.clone(),
-            progress.moved.clone(),
-        )
+        (progress.queue_offset, behind_ms, core.stats.timers.waiting().timing_count, progress.moved.clone())
     };
     let (counts, moved) = if is_counted { (counts, moved) } else { Default::default() };
     let unread_since = if next < end { core.store.store_timestamp_at(names::TIMER_TOPIC, 0, next) } else { Ok(None) };

@@ -137,7 +137,7 @@ fn timer_facts(core: &Core) -> Result<[(String, String); 5], Refusal> {
             let end = core.store.max_offset(names::TIMER_TOPIC, 0).map_err(store_error)?;
             let progress = core.stats.timers.progress.lock();
             let waiting =
-                core.stats.timers.metrics.lock().timing_count.values().map(|metric| metric.count.max(0)).sum::<i64>();
+                core.stats.timers.waiting().timing_count.values().map(|metric| metric.count.max(0)).sum::<i64>();
             (core.stats.since(progress.caught_up_ms), end.saturating_sub(progress.queue_offset).max(0), waiting)
         }
     };

@@ -113,5 +113,5 @@ pub fn timer_metrics(core: &Core) -> Result<TimerMetrics, Refusal> {
     if !core.meta.config().timer_wheel_enable {
         return Err(Refusal::system_error("The timer message store is null"));
     }
-    Ok(core.stats.timers.metrics.lock().clone())
+    Ok(core.stats.timers.waiting())
 }

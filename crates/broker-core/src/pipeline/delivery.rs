@@ -30,6 +30,8 @@ pub(crate) struct Delivery<'w> {
     pub(crate) batch: Batch,
     /// Counts by topic and cause.
     dropped: BTreeMap<(String, String), u64>,
+    /// Counts by topic, of the messages whose topic was deleted. A new one may have its name.
+    orphans: BTreeMap<String, u64>,
 }
 
 /// Why a message was not added.
@@ -49,7 +51,7 @@ impl From<NotAdded> for Refusal {
 
 impl<'w> Delivery<'w> {
     pub(crate) fn new(writer: &'w Writer) -> Self {
-        Self { writer, batch: Batch::default(), dropped: BTreeMap::new() }
+        Self { writer, batch: Batch::default(), dropped: BTreeMap::new(), orphans: BTreeMap::new() }
     }
 
     /// Whether it should be committed before more is added.
@@ -85,7 +87,7 @@ impl<'w> Delivery<'w> {
             self.batch.records.use_disk_reserve();
         }
         if self.writer.store.is_deleted(topic, waiting.physical_offset) {
-            self.drop_message(topic, "the topic was deleted");
+            *self.orphans.entry(topic.to_owned()).or_default() += 1;
             return None;
         }
         (!Origin::of(waiting).is_purged(&self.writer.store, waiting.physical_offset)).then_some((topic, queue_id))
@@ -159,8 +161,12 @@ impl<'w> Delivery<'w> {
         if !self.batch.records.is_empty() {
             ticket = self.writer.append(&mut self.batch)?;
         }
+        let health = &self.writer.stats.health;
         for ((topic, cause), count) in mem::take(&mut self.dropped) {
-            self.writer.stats.health.report_dropped(&topic, count, &cause);
+            health.report_dropped(&topic, count, &cause, || !self.writer.is_deleted(&topic));
+        }
+        for (topic, count) in mem::take(&mut self.orphans) {
+            health.report_dropped(&topic, count, "the topic was deleted", || false);
         }
         Ok(ticket)
     }

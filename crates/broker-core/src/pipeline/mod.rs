@@ -3,6 +3,7 @@
 
 pub(crate) mod change_log;
 pub(crate) mod confirm;
+mod deleted;
 pub(crate) mod delivery;
 mod inherited_ends;
 pub(crate) mod latest_ends;

@@ -108,7 +108,7 @@ pub struct Writer {
     /// records in order, so it would undo the newer change.
     pub(super) recording: Mutex<()>,
     /// Whether a failure of the store was reported, and no put has succeeded since.
-    store_failed: AtomicBool,
+    pub(super) store_failed: AtomicBool,
 }
 
 impl Writer {
@@ -246,16 +246,16 @@ impl Writer {
     /// Counts a stored batch. A producer's put latency includes the flush, if its response waits for that.
     fn count_puts(&self, batch: &mut Batch, ticket: Ticket, began_ms: i64) {
         if !ticket.awaits_flush || !batch.puts.has_sends() {
-            self.stats.count(&batch.puts, began_ms);
+            self.stats.count(&batch.puts, began_ms, |topic| self.meta.topics.contains(topic));
             return;
         }
-        let stats = Arc::clone(&self.stats);
+        let (stats, meta) = (Arc::clone(&self.stats), Arc::clone(&self.meta));
         let puts = mem::take(&mut batch.puts);
         self.store.when_flushed(
             ticket.end,
             Box::new(move |flushed| {
                 if flushed.is_ok() {
-                    stats.count(&puts, began_ms);
+                    stats.count(&puts, began_ms, |topic| meta.topics.contains(topic));
                 }
             }),
         );

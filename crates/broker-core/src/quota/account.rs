@@ -69,6 +69,11 @@ impl Account {
         max.is_some_and(|max| self.size.load(Ordering::Relaxed) >= max)
     }
 
+    /// Forgets what its limits have done.
+    pub(crate) fn forget_effects(&self) {
+        self.meters.iter().for_each(Meter::forget_effects);
+    }
+
     /// Counts what a limit has done, and logs that once a minute.
     pub(crate) fn note(&self, limit: Limit, effect: Effect, count: u64, now: Duration) {
         let Some(count) = self.meter(limit).note(effect, count, now) else { return };

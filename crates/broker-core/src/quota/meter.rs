@@ -115,6 +115,10 @@ impl Meter {
         }
     }
 
+    pub(super) fn forget_effects(&self) {
+        self.state.lock().tallies = Default::default();
+    }
+
     pub(super) fn limit_for(&self, purpose: Purpose) -> Option<u64> {
         self.limit().map(|limit| if purpose == Purpose::Retry { limit.max(self.min_retry_rate) } else { limit })
     }

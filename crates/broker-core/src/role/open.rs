@@ -16,6 +16,7 @@ use super::{expiry, foreign, left_over, replay, single_run, tables};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::deduplication::Deduplication;
+use crate::deletion::{Deleted, Offsets};
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::group::Groups;
@@ -156,7 +157,12 @@ fn assemble(
     let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
     writer.record_times.observe();
+    meta.deletions.subscribe(&writer);
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
+    // A crash or an earlier release may have left their counts in the files.
+    for topic in stats.saved_topics().iter().filter(|topic| writer.is_deleted(topic)) {
+        meta.deletions.publish(Deleted::Topic(topic), Offsets::Copied);
+    }
     // The change log may have brought the first parent. The service repeats and reports a failure.
     let _ = writer.lite.activate();
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
@@ -199,6 +205,7 @@ fn assemble(
     };
     let driver = Driver::start(core, fs)?;
     let Core { store, meta, stats, writer, .. } = &*driver.core;
+    meta.deletions.subscribe(&driver.core);
     left_over::report(store, &**fs, &config);
     for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {
         persist_tables(meta, stats, policy);

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use rocketmq_codec::Refusal;
+use rocketmq_store::StoreError;
 
+use crate::deletion::{Deleted, Offsets};
 use crate::error::store_error;
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::replay_pops_before;
@@ -71,19 +73,19 @@ pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
                     | Change::Purge { .. }
                     | Change::Doubts(_)
             );
-            let removed_topic = match &change {
-                Change::Topic { name, config: None, .. } if set.start >= progress_at => Some(name.clone()),
-                _ => None,
-            };
+            // Consumers commit on slaves too, where the master's records do not reach them. Such an offset would skip
+            // the first messages of a new topic of this name.
+            if let Change::Topic { name, config: None, .. } = &change
+                && set.start >= progress_at
+            {
+                meta.offsets.clean_commits(name);
+            }
             if set.start >= if is_progress { progress_at } else { tables_at } {
                 // A promotion would otherwise replay the pops before a reset after it, and so undo it.
                 if matches!(change, Change::Offset { .. }) && !std::mem::replace(&mut has_replayed_pops, true) {
                     replay_pops_before(writer, set.start)?;
                 }
                 apply(writer, change, &mut named)?;
-            }
-            if let Some(topic) = removed_topic {
-                forget_readers(writer, &topic);
             }
         }
         meta.checkpoint.advance(tables_at.max(set.end), has_only_offsets);
@@ -101,11 +103,20 @@ pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
     Ok(named)
 }
 
-/// Consumers commit and wait on slaves too, where the master's records do not reach them. Such an offset, or a held
-/// pull, would skip the first messages of a new topic of this name.
-fn forget_readers(writer: &Writer, topic: &str) {
-    writer.meta.offsets.clean_commits(topic);
-    writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
+/// Deletes what a topic had before a position of the log, as its master has done.
+pub(super) fn repeat_deletion(
+    Writer { store, meta, .. }: &Writer,
+    topic: &str,
+    position: i64,
+) -> Result<(), StoreError> {
+    let is_known = store.is_deleted(topic, position - 1);
+    store.repeat_deletion(topic, position)?;
+    meta.topics.forget_queues(topic);
+    // A replica that was away gets the new topic with its master's tables, and never sees the old one leave.
+    if !is_known {
+        meta.deletions.publish(Deleted::Topic(topic), Offsets::Copied);
+    }
+    Ok(())
 }
 
 fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refusal> {
@@ -120,17 +131,21 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
                 Some(mapping) => meta.static_topics.set(mapping),
                 None => meta.static_topics.delete(&name),
             }
-            if config.is_none() {
-                meta.request_modes.forget(|mode| mode.topic == name);
-            }
+            let is_removed = config.is_none();
             meta.topics.adopt(&name, config, is_deleting);
+            if is_removed {
+                meta.request_modes.forget(|mode| mode.topic == name);
+                meta.deletions.publish(Deleted::Topic(&name), Offsets::Copied);
+            }
         }
         Change::Group { name, config, forbidden, creator } => {
             meta.creators.put(Kind::Group, &name, creator);
-            if config.is_none() {
-                meta.request_modes.forget(|mode| mode.consumer_group == name);
-            }
+            let is_removed = config.is_none();
             meta.groups.adopt(&name, config, forbidden);
+            if is_removed {
+                meta.request_modes.forget(|mode| mode.consumer_group == name);
+                meta.deletions.publish(Deleted::Group(&name), Offsets::Copied);
+            }
         }
         Change::Mode(mode) => meta.request_modes.set(mode),
         Change::Offset { group, topic, queue_id, offset, reset, generation, batch } => {
@@ -138,10 +153,7 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
             meta.order_infos.lock().adopt(&group, &topic, queue_id, batch);
         }
         Change::Lock { group, queue, holder } => meta.locks.adopt(group, queue, holder),
-        Change::Deletion { topic, position } => {
-            store.repeat_deletion(&topic, position).map_err(store_error)?;
-            meta.topics.forget_queues(&topic);
-        }
+        Change::Deletion { topic, position } => repeat_deletion(writer, &topic, position).map_err(store_error)?,
         Change::Purge { topic, position } => store.purge(&topic, position).map_err(store_error)?,
         Change::Doubts(doubts) => {
             store.set_doubts(doubts);

@@ -43,7 +43,7 @@ pub(super) const OF_WRITER: &[Service] = &[
     }),
     ("filters", |core, _| {
         // Another master may have truncated the copies.
-        core.groups.deferred.forget(|_| true);
+        core.groups.deferred.forget(|_, _| true);
         // The members leave because the broker does.
         on(core, |core, is_last| if is_last || core.is_stopping() { IDLE } else { contested::round(&core.groups) })
     }),

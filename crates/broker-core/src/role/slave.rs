@@ -16,6 +16,7 @@ use super::snapshot::Tables;
 use super::{Runtime, expiry, replay};
 use crate::context::Core;
 use crate::deduplication::marks::may_be_indexed;
+use crate::deletion::{Deleted, Offsets};
 use crate::message::destination::destination;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
@@ -168,11 +169,18 @@ impl Runtime {
     /// replay could not restore them.
     pub fn adopt_tables(&self, tables: Tables) -> Result<(), String> {
         let meta = &self.core.meta;
+        let (former_topics, former_groups) = (meta.topics.all(), meta.groups.names());
         meta.static_topics.replace(tables.mappings);
         meta.topics.replace(tables.topics);
         meta.topics.replace_unfinished_deletions(tables.unfinished_deletions);
         meta.groups.set_is_copy(tables.position.is_some());
         meta.groups.replace(tables.groups);
+        for topic in former_topics.iter().filter(|topic| !meta.topics.contains(topic.name())) {
+            meta.deletions.publish(Deleted::Topic(topic.name()), Offsets::Copied);
+        }
+        for group in former_groups.iter().filter(|group| meta.groups.get(group).is_none()) {
+            meta.deletions.publish(Deleted::Group(group), Offsets::Copied);
+        }
         meta.request_modes.replace(tables.modes);
         meta.versions.replace(tables.versions);
         tables.schedules.into_iter().for_each(|schedules| meta.schedules.replace(schedules));

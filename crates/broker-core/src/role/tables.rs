@@ -114,8 +114,7 @@ impl DerivedState for ChangeLog {
         debug_assert!(progress.unchanged.is_empty(), "the offsets that the master has left out would be deleted");
         for (topic, &end) in &*progress.deletions {
             if end > store.min_physical_offset() && !store.is_deleted(topic, end - 1) {
-                store.repeat_deletion(topic, end)?;
-                meta.topics.forget_queues(topic);
+                replay::repeat_deletion(writer, topic, end)?;
             }
         }
         store.continue_expired_queues(&progress.queue_ends)?;

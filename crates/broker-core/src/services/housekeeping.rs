@@ -68,7 +68,8 @@ pub(crate) fn write_changes(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<
 pub(crate) fn write_offsets(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(bool) -> Attempt<Duration> {
     move |is_last| {
         let Writer { clock, meta, stats, .. } = &*writer;
-        meta.consumer_filters.update(&clients.consumers.filters_by_properties(), clock.now_ms());
+        let is_deleted = |group: &str, topic: &str| meta.groups.get(group).is_none() || writer.is_deleted(topic);
+        meta.consumer_filters.update(&clients.consumers.filters_by_properties(), is_deleted, clock.now_ms());
         if !is_last {
             meta.checkpoint.request_save();
             persist_tables(meta, stats, WritePolicy::Periodic);
@@ -89,8 +90,6 @@ pub(crate) fn sample_counters(
         stats.history.sample(&*clock, stats.totals());
         if now >= minute_ends {
             stats.put_times.next_minute();
-            stats.timers.forget_deleted(|topic| meta.topics.contains(topic));
-            stats.half_messages.lock().forget_deleted(|topic| meta.topics.contains(topic));
             minute_ends = now + MINUTE;
         }
         if let Some(sample) = stats.sample() {

@@ -218,7 +218,7 @@ impl TransactionCheck {
 
     /// Copies a half message or abandons it, and moves the offset past it.
     fn apply(&self, queue_id: i32, entry: &QueueEntry, mut verdict: Verdict) -> Result<(), Refusal> {
-        let Writer { clock, meta, stats, .. } = &*self.writer;
+        let meta = &self.writer.meta;
         let (mut delivery, mut buffer, mut is_copied) = (Delivery::new(&self.writer), Vec::new(), false);
         let half = delivery.read(HALVES, entry.physical_offset, &mut buffer)?;
         if let Some(half) = &half
@@ -258,7 +258,7 @@ impl TransactionCheck {
             (None, _) => {
                 self.writer.checks.lock().remove(&half);
                 if let Some((topic, _)) = destination(&half.properties) {
-                    stats.half_messages.lock().add(topic, -1, clock.now_ms());
+                    self.writer.count_half(topic, half.physical_offset, -1);
                 }
             }
         }

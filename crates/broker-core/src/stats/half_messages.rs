@@ -18,7 +18,7 @@ pub(crate) struct HalfMessages {
 
 impl HalfMessages {
     /// Adjusts a topic's count of waiting half messages by `change`.
-    pub(crate) fn add(&mut self, topic: &str, change: i64, now_ms: i64) {
+    pub(super) fn add(&mut self, topic: &str, change: i64, now_ms: i64) {
         match self.transaction_count.get_mut(topic) {
             Some(metric) => metric.add(change, now_ms),
             None => self.transaction_count.entry(topic.to_owned()).or_default().add(change, now_ms),
@@ -26,9 +26,8 @@ impl HalfMessages {
         self.data_version.next(0, now_ms);
     }
 
-    /// Drops the counts of deleted topics for which nothing waits.
-    pub(crate) fn forget_deleted(&mut self, exists: impl Fn(&str) -> bool) {
-        self.transaction_count.retain(|topic, metric| metric.count > 0 || exists(topic));
+    pub(super) fn forget(&mut self, topic: &str) {
+        self.transaction_count.remove(topic);
     }
 
     /// How many there are for each topic.

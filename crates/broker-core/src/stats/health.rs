@@ -10,6 +10,9 @@ use crate::event::{BrokerEvent, EventSink};
 /// A service whose round takes longer counts as stalled. Real time: a virtual clock jumps during a round.
 const HANGS_AFTER: Duration = Duration::from_secs(60);
 
+/// Stands for all deleted topics, so that they take no room. No topic can have this name.
+pub const DELETED_TOPICS: &str = "(deleted)";
+
 /// Dropped messages and stalled services, for events, metrics and `doctor`.
 #[derive(Debug, Default)]
 pub struct Health {
@@ -25,7 +28,9 @@ pub struct Health {
 /// Waiting messages that were dropped since the start.
 #[derive(Debug, Default, Clone)]
 pub struct Dropped {
-    /// How many, by topic.
+    /// How many in all.
+    pub total: u64,
+    /// How many, by topic. Those that were dropped because their topic was deleted are under [`DELETED_TOPICS`].
     pub counts: BTreeMap<String, u64>,
     /// Topic and cause of the latest; empty if there was none.
     pub last_reason: String,
@@ -42,9 +47,16 @@ impl Health {
         Self { events, ..Self::default() }
     }
 
-    pub(crate) fn report_dropped(&self, topic: &str, count: u64, cause: &str) {
+    pub(super) fn forget(&self, topic: &str) {
+        self.dropped.lock().counts.remove(topic);
+    }
+
+    /// `exists` says whether the topic that the messages were for still does.
+    pub(crate) fn report_dropped(&self, topic: &str, count: u64, cause: &str, exists: impl FnOnce() -> bool) {
         let mut dropped = self.dropped.lock();
-        *dropped.counts.entry(topic.to_owned()).or_default() += count;
+        let counted_for = if exists() { topic } else { DELETED_TOPICS };
+        *dropped.counts.entry(counted_for.to_owned()).or_default() += count;
+        dropped.total += count;
         dropped.last_reason = format!("topic {topic}: {cause}");
         drop(dropped);
         self.events.emit(BrokerEvent::MessagesDropped { topic: topic.to_owned(), count, cause: cause.to_owned() });

@@ -10,7 +10,13 @@ use rocketmq_codec::{request_code, response_code};
 use rocketmq_env::Clock;
 
 use super::page::{Kind, PLACE, Page, flag};
+use super::spread::Spread;
+use super::topic::TopicStats;
 use crate::persist::Written;
+
+/// In seconds.
+const DELAY_BOUNDS: &[f64] = &[60.0, 600.0, 3_600.0, 43_200.0, 86_400.0, 259_200.0];
+const COMMIT_BOUNDS: &[f64] = &[5.0, 60.0, 600.0, 3_600.0, 43_200.0, 86_400.0];
 
 /// A request's code, response code and response mode.
 pub type Served = (i32, i32, ResponseMode);
@@ -26,7 +32,7 @@ pub enum ResponseMode {
     Oneway,
 }
 
-/// All that is measured.
+/// All that is measured. The histograms of a topic are stored with its other counters.
 #[derive(Debug)]
 pub struct Measures {
     clock: Arc<dyn Clock>,
@@ -35,10 +41,6 @@ pub struct Measures {
     /// Topic and group creation time in milliseconds, by success and by whether it is a system topic.
     topic_creations: Histogram<(bool, bool)>,
     group_creations: Histogram<bool>,
-    /// The delay of timer messages from their born time, in seconds, by topic.
-    pub(crate) delays: Histogram<String>,
-    /// Seconds from a half message's born time to its commit, by topic.
-    pub(crate) commits: Histogram<String>,
 }
 
 /// Histograms by key.
@@ -46,13 +48,6 @@ pub struct Measures {
 pub(crate) struct Histogram<K> {
     bounds: &'static [f64],
     all: Mutex<BTreeMap<K, Spread>>,
-}
-
-/// The count of each bucket, the last for values above all bounds, and the sum of the values.
-#[derive(Debug, Clone)]
-struct Spread {
-    counts: Vec<u64>,
-    sum: f64,
 }
 
 impl<K: Ord + Clone> Histogram<K> {
@@ -75,15 +70,13 @@ impl<K: Ord + Clone> Histogram<K> {
     ) where
         K: Borrow<Q>,
     {
-        let class = self.bounds.iter().take_while(|bound| value > **bound).count();
         let mut all = self.all.lock();
         for key in keys {
             if !all.contains_key(key) {
-                all.insert(key.to_owned(), Spread { counts: vec![0; self.bounds.len() + 1], sum: 0.0 });
+                all.insert(key.to_owned(), Spread::new(self.bounds));
             }
             let Some(spread) = all.get_mut(key) else { continue };
-            spread.sum += value;
-            spread.counts.iter_mut().skip(class).take(1).for_each(|count| *count += 1);
+            spread.add(self.bounds, value);
         }
     }
 
@@ -111,8 +104,6 @@ impl Measures {
             requests: Histogram::new(&[1.0, 3.0, 5.0, 7.0, 10.0, 100.0, 1_000.0, 2_000.0, 3_000.0]),
             topic_creations: Histogram::new(CREATIONS),
             group_creations: Histogram::new(CREATIONS),
-            delays: Histogram::new(&[60.0, 600.0, 3_600.0, 43_200.0, 86_400.0, 259_200.0]),
-            commits: Histogram::new(&[5.0, 60.0, 600.0, 3_600.0, 43_200.0, 86_400.0]),
         }
     }
 
@@ -121,7 +112,17 @@ impl Measures {
         self.requests.add_to_each(served, milliseconds(took));
     }
 
-    pub(crate) fn write(&self, page: &mut Page) {
+    /// Counts the delay of a timer message from its born time.
+    pub(crate) fn delayed(&self, topic: &TopicStats, delay_ms: i64) {
+        topic.delays.add(DELAY_BOUNDS, (delay_ms / 1_000) as f64);
+    }
+
+    /// Counts the time from a half message's born time to its commit.
+    pub(crate) fn committed(&self, topic: &TopicStats, age_ms: i64) {
+        topic.commit_times.add(COMMIT_BOUNDS, (age_ms / 1_000) as f64);
+    }
+
+    pub(crate) fn write(&self, page: &mut Page, topics: &BTreeMap<&str, &TopicStats>) {
         let name = |name: Option<&str>, code: i32| name.map_or_else(|| code.to_string(), str::to_ascii_lowercase);
         let about = ("rocketmq_rpc_latency_milliseconds", "Rpc latency");
         self.requests.write(page, about, |(request, response, way)| {
@@ -142,14 +143,18 @@ impl Measures {
         });
         let about = ("rocketmq_consumer_group_create_execution_time_milliseconds", "Consumer group creation latency");
         self.group_creations.write(page, about, |succeeded| vec![("invocation_status", status(*succeeded).into())]);
-        let about = ("rocketmq_delay_message_latency_seconds", "Requested delay of timer messages");
-        self.delays.write(page, about, |topic| {
-            let place = PLACE.map(|(name, value)| (name, value.into()));
-            place.into_iter().chain([("topic", topic.into())]).collect()
-        });
-        let about =
-            ("rocketmq_finish_message_latency_milliseconds", "Time from half messages to their commit, in seconds");
-        self.commits.write(page, about, |topic| vec![("topic", topic.into())]);
+        let name = "rocketmq_delay_message_latency_seconds";
+        let mut metric = page.metric(name, Kind::Histogram, "Requested delay of timer messages");
+        for (topic, stats) in topics {
+            let Some(Spread { counts, sum }) = stats.delays.get() else { continue };
+            metric.add_histogram(&[PLACE[0], PLACE[1], ("topic", topic)], DELAY_BOUNDS, &counts, sum);
+        }
+        let name = "rocketmq_finish_message_latency_milliseconds";
+        let mut metric = page.metric(name, Kind::Histogram, "Time from half messages to their commit, in seconds");
+        for (topic, stats) in topics {
+            let Some(Spread { counts, sum }) = stats.commit_times.get() else { continue };
+            metric.add_histogram(&[("topic", topic)], COMMIT_BOUNDS, &counts, sum);
+        }
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod measures;
 pub(crate) mod page;
 pub(crate) mod put_times;
 pub(crate) mod puts;
+mod spread;
 pub mod timers;
 pub(crate) mod topic;
 
@@ -21,6 +22,7 @@ use rocketmq_env::Clock;
 use rocketmq_store::{GetResult, GetStatus, PutBatch};
 
 use crate::config::{BrokerConfig, MetricsExporterType};
+use crate::deletion::{Deleted, Deletion, Holder};
 use crate::persist::config_file::ConfigFile;
 use crate::persist::snapshot::Snapshot;
 use half_messages::HalfMessages;
@@ -124,7 +126,8 @@ impl BrokerStats {
     }
 
     /// Counts successful puts that began at `began_ms`, since the epoch, and are about to be acknowledged.
-    pub(crate) fn count(&self, puts: &Puts, began_ms: i64) {
+    /// `exists` says whether a topic still does.
+    pub(crate) fn count(&self, puts: &Puts, began_ms: i64, exists: impl Fn(&str) -> bool) {
         let took_ms = self.since(began_ms);
         let (mut requests, mut messages, mut user_messages) = (0, 0, 0);
         let mut queue_ids = puts.queue_ids.iter();
@@ -149,8 +152,23 @@ impl BrokerStats {
         self.broker.user_puts.add(0, user_messages, 0);
         self.put_times.add(took_ms, requests);
         for topic in &puts.halves {
-            self.half_messages.lock().add(topic, 1, self.clock.now_ms());
+            self.count_half(topic, 1, || exists(topic));
         }
+    }
+
+    /// Adjusts a topic's count of waiting half messages, if the topic that the message is for still exists.
+    pub(crate) fn count_half(&self, topic: &str, change: i64, exists: impl FnOnce() -> bool) {
+        let mut halves = self.half_messages.lock();
+        if exists() {
+            halves.add(topic, change, self.clock.now_ms());
+        }
+    }
+
+    /// The topics that have a count in a file.
+    pub(crate) fn saved_topics(&self) -> Vec<String> {
+        let mut topics = Vec::from_iter(self.timers.waiting().timing_count.into_keys());
+        topics.extend(self.half_messages.lock().counts().into_iter().map(|(topic, _)| topic));
+        topics
     }
 
     /// Counts a get of a group, which began at `began_ms`, since the epoch.
@@ -230,6 +248,28 @@ impl BrokerStats {
         let sample = self.sampler.lock().next(uptime_ms(&*self.clock))?;
         self.broker.items().iter().for_each(|item| item.sample(&sample));
         Some(sample)
+    }
+}
+
+impl Holder for BrokerStats {
+    fn forget(&self, deletion: Deletion<'_>) {
+        let Self {
+            half_messages,
+            timers,
+            health,
+            // These are of the whole broker. What is counted by topic or group belongs into `TopicStats`.
+            clock: _,
+            store: _,
+            broker: _,
+            put_times: _,
+            measures: _,
+            sampler: _,
+            history: _,
+        } = self;
+        let Deleted::Topic(topic) = deletion.of else { return };
+        half_messages.lock().forget(topic);
+        timers.forget(topic);
+        health.forget(topic);
     }
 }
 

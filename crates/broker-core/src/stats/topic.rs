@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
+use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_env::prefetch;
 use smol_str::SmolStr;
 
 use super::item::{Sample, StatsItem};
+use super::spread::LazySpread;
 
 /// This many queues, those with the lowest ids, are counted without a lock.
 const INLINE_QUEUES: usize = 4;
@@ -18,6 +21,9 @@ pub(crate) const SIZE_BOUNDS: [u64; 6] = [1 << 10, 4 << 10, 512 << 10, 1 << 20, 
 
 /// The message count of each bucket; the last is for sizes above all bounds.
 pub(crate) type Sizes = [u64; SIZE_BOUNDS.len() + 1];
+
+/// The table of the groups that exist.
+pub(crate) type GroupTable = Arc<RwLock<HashMap<String, Arc<SubscriptionGroupConfig>>>>;
 
 /// The counters of a topic.
 #[derive(Debug, Default)]
@@ -35,7 +41,11 @@ pub struct TopicStats {
     more_put_latencies: RwLock<BTreeMap<i32, Box<StatsItem>>>,
     /// Messages that were put to the queue of a delay level, and their bytes.
     level_puts: RwLock<BTreeMap<i32, Box<StatsItem>>>,
+    /// See [`Measures`](super::measures::Measures).
+    pub(super) delays: LazySpread,
+    pub(super) commit_times: LazySpread,
     groups: RwLock<HashMap<SmolStr, GroupStats>>,
+    existing_groups: GroupTable,
     /// Whether it is one of the system's own (`TopicValidator#isSystemTopic`).
     pub(crate) is_system: bool,
     /// Whether it is a group's topic for retries or dead letters.
@@ -71,8 +81,8 @@ pub(crate) struct QueueStats {
 }
 
 impl TopicStats {
-    pub(crate) fn new(is_system: bool, holds_failures: bool) -> Self {
-        Self { is_system, holds_failures, ..Self::default() }
+    pub(crate) fn new(is_system: bool, holds_failures: bool, existing_groups: GroupTable) -> Self {
+        Self { is_system, holds_failures, existing_groups, ..Self::default() }
     }
 
     /// Prefetches a queue's counters.
@@ -118,7 +128,16 @@ impl TopicStats {
         if let Some(known) = self.groups.read().get(group) {
             return count(known);
         }
-        count(self.groups.write().entry(group.into()).or_default());
+        let mut groups = self.groups.write();
+        if self.may_count(group) {
+            count(groups.entry(group.into()).or_default());
+        }
+    }
+
+    /// A deleted group may still have a read or a message in flight, and nothing would remove its new counters. The
+    /// broker's services read system topics under names that are in no table. Call it with `groups` locked.
+    fn may_count(&self, group: &str) -> bool {
+        self.is_system || self.existing_groups.read().contains_key(group)
     }
 
     /// As [`count_group`](Self::count_group), with the counters of one queue.
@@ -132,6 +151,9 @@ impl TopicStats {
             }
         }
         let mut groups = self.groups.write();
+        if !self.may_count(group) {
+            return;
+        }
         let known = groups.entry(group.into()).or_default();
         known.queues.entry(queue_id).or_default();
         if let Some(queue) = known.queues.get(&queue_id) {

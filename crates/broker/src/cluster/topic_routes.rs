@@ -21,6 +21,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a lookup that has a usable route waits for a better one.
 const PATIENCE: Duration = Duration::from_millis(50);
 
+/// How long the route of a topic that nobody asks for is kept. It may be deleted, and on other brokers than this one.
+pub(crate) const KEPT_UNUSED: Duration = Duration::from_secs(15 * 60);
+
 /// What one name server knows of a topic.
 enum Response {
     Route(TopicRouteData),
@@ -61,8 +64,8 @@ pub(crate) struct TopicRoutes {
     core: Arc<Core>,
     /// Weak, because it owns the event loops whose tasks own this.
     client: Weak<Client>,
-    /// The latest route of each topic, for when no name server responds.
-    latest: Mutex<HashMap<String, Arc<TopicRouteData>>>,
+    /// The latest route of each topic, for when no name server responds, with the uptime at which it was last wanted.
+    latest: Mutex<HashMap<String, (Arc<TopicRouteData>, Duration)>>,
 }
 
 impl TopicRoutes {
@@ -98,12 +101,18 @@ impl TopicRoutes {
                 Some(other) => is_unknown |= matches!(other, Response::UnknownTopic),
             }
         }
-        let mut latest = self.latest.lock();
+        let (mut latest, now) = (self.latest.lock(), self.core.connection_clock().uptime());
         if let Some(route) = found {
-            latest.insert(topic.to_owned(), Arc::new(route));
+            // Only before the table would grow, so that a lookup does not pass over all topics.
+            if latest.len() == latest.capacity() && !latest.contains_key(topic) {
+                latest.retain(|_, (_, wanted_at)| now < *wanted_at + KEPT_UNUSED);
+            }
+            latest.insert(topic.to_owned(), (Arc::new(route), now));
         } else if is_unknown {
             latest.remove(topic);
         }
-        latest.get(topic).cloned()
+        let (route, wanted_at) = latest.get_mut(topic)?;
+        *wanted_at = now;
+        Some(Arc::clone(route))
     }
 }

@@ -14,7 +14,7 @@ use rocketmq_remoting::task::spawn;
 use smol_str::SmolStr;
 
 use crate::cluster::replica_groups::absent_queues;
-use crate::cluster::topic_routes::TopicRoutes;
+use crate::cluster::topic_routes::{KEPT_UNUSED, TopicRoutes};
 
 const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -156,6 +156,10 @@ impl Directory {
             if self.has_untold_absence(topic) { self.routes.lookup(TOPIC_OF_EVERY_BROKER).await } else { None };
         let (as_of, route) = (Instant::now(), self.routes.lookup(topic).await);
         let mut topics = self.topics.write();
+        // Only before the table would grow, so that a lookup does not pass over all topics.
+        if topics.len() == topics.capacity() && !topics.contains_key(topic) {
+            topics.retain(|_, entry| entry.checked_at.elapsed() < KEPT_UNUSED);
+        }
         if topics.len() >= MAX_TOPICS {
             topics.clear();
         }

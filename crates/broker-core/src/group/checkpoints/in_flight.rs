@@ -254,6 +254,12 @@ impl InFlight {
         Arc::clone(self.sources.entry(name.clone()).or_insert_with(create))
     }
 
+    /// Frees the sources without a checkpoint. The next pop of one adds it again.
+    pub(super) fn forget_unused_sources(&mut self) {
+        self.sources.retain(|_, source| Arc::strong_count(source) > 1);
+        self.held_by_group.retain(|_, held| Arc::strong_count(held) > 1);
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = &PopCheckpoint> {
         self.blocks.iter().flat_map(|block| &block.checkpoints)
     }

@@ -176,6 +176,10 @@ impl Checkpoints {
     ) -> Result<Receipt, Refusal> {
         let (writer, mut state) = (&*self.writer, self.lock()?);
         state.check_room()?;
+        // A deletion takes this lock after its name has left the table, so it discards all that has passed here.
+        for Taken { source, .. } in taken {
+            check_exists(writer, source)?;
+        }
         let starts = taken.iter().map(|taken| (&taken.source, taken.offsets[0]));
         let pop_time = state.unused_pop_time(writer.clock.now_ms(), starts);
         let (revive_queue, due_ms) =
@@ -310,6 +314,7 @@ impl Checkpoints {
             let selected = state.in_flight.iter().filter(|checkpoint| is_deleted(&checkpoint.source.name));
             let checkpoints: Vec<_> = selected.take(16 * 1024).cloned().collect();
             if checkpoints.is_empty() {
+                state.in_flight.forget_unused_sources();
                 return;
             }
             if let Err(refusal) = self.close(&mut state, &checkpoints) {
@@ -391,6 +396,15 @@ impl DerivedState for Checkpoints {
         Ok(state.log.is_needed_before(store, &state.in_flight, position)?
             || !revive::with_messages_before(store, &state.in_flight, position, 1)?.is_empty())
     }
+}
+
+/// Refuses a pop whose topic or group was deleted while it read.
+fn check_exists(Writer { meta, .. }: &Writer, SourceName { group, topic, .. }: &SourceName) -> Result<(), Refusal> {
+    if meta.groups.get(group).is_none() {
+        let remark = format!("group {group} was deleted while it popped topic {topic}");
+        return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
+    }
+    meta.topics.find(topic).map(drop)
 }
 
 /// Invisible times run on the monotonic clock, so that a step of the wall clock neither ends nor prolongs them.

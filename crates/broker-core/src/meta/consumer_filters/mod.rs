@@ -10,6 +10,7 @@ use rocketmq_codec::body::SubscriptionData;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
 
+use crate::deletion::Deletion;
 use crate::persist::config_file::ConfigFile;
 use crate::persist::snapshot::Snapshot;
 use bloom::BloomFilterData;
@@ -93,10 +94,25 @@ impl ConsumerFilters {
         String::from_utf8_lossy(&json::to_vec_pretty(&data)).into_owned()
     }
 
-    /// Records what the connected groups filter by.
-    pub(crate) fn update(&self, subscribed: &BTreeMap<(String, String), SubscriptionData>, now_ms: i64) {
+    pub(super) fn forget(&self, deletion: Deletion<'_>) {
+        self.table.lock().filter_data_by_topic.retain(|topic, of_topic| {
+            of_topic.group_filter_data.retain(|group, _| !deletion.covers(group, topic));
+            !of_topic.group_filter_data.is_empty()
+        });
+    }
+
+    /// Records what the connected groups filter by, unless `is_deleted(group, topic)` holds.
+    pub(crate) fn update(
+        &self,
+        subscribed: &BTreeMap<(String, String), SubscriptionData>,
+        is_deleted: impl Fn(&str, &str) -> bool,
+        now_ms: i64,
+    ) {
         let mut table = self.table.lock();
         for ((topic, group), data) in subscribed {
+            if is_deleted(group, topic) {
+                continue;
+            }
             let of_topic = table.filter_data_by_topic.entry(topic.clone()).or_default();
             of_topic.topic.clone_from(topic);
             let new = ConsumerFilterData::new(group, data, now_ms);

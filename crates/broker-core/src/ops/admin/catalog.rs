@@ -143,6 +143,10 @@ impl<'a> Catalog<'a> {
         newest: Version,
     ) -> Result<bool, Refusal> {
         let core = self.core;
+        // See `check_may_delete`.
+        if core.groups.checkpoints.check_loaded().is_err() {
+            return Ok(false);
+        }
         let deleted = Version { is_deleted: true, counter: 0, ..newest };
         let removed = || self.set(item, Some(deleted));
         let log = Box::new(|deleted: Result<(), Refusal>| {

@@ -7,9 +7,10 @@ use rocketmq_codec::Refusal;
 
 use super::catalog::Edit;
 use super::refusal::invalid;
-use super::removal::{delete_when_confirmed, delete_when_written, remove_groups, remove_topics};
+use super::removal::{check_may_delete, delete_when_confirmed, delete_when_written, remove_groups, remove_topics};
 use super::topics::refuse_system_topic;
 use crate::context::Core;
+use crate::deletion::{Deleted, Offsets};
 use crate::limits;
 use crate::meta::versions::Item;
 use crate::ops::offload::follow_up;
@@ -22,7 +23,7 @@ const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), Refusal> {
     check_names(topics, "topic")?;
     topics.iter().try_for_each(|topic| refuse_system_topic(core, topic))?;
-    core.writer.check_confirmable()?;
+    check_may_delete(core)?;
     let edit = Edit::begin(core, topics.iter().cloned().map(Item::Topic))?;
     let fenced = core.groups.deletion_fence.lock();
     topics.iter().try_for_each(|topic| core.groups.check_topic_deletion(topic, topics))?;
@@ -34,7 +35,7 @@ pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), 
 /// confirmed.
 pub fn groups(core: &Arc<Core>, groups: &[String], clean_offsets: bool, then: Written) -> Result<(), Refusal> {
     check_names(groups, "group name")?;
-    core.writer.check_confirmable()?;
+    check_may_delete(core)?;
     let edit = Edit::begin(core, groups.iter().cloned().map(Item::Group))?;
     remove_groups(core, groups, clean_offsets, || edit.deleted(clean_offsets), then);
     Ok(())
@@ -54,9 +55,9 @@ fn check_names(names: &[String], what: &str) -> Result<(), Refusal> {
 /// A round of a master under a controller: finishes the deletions that a failover or missing replicas have interrupted. Returns the
 /// pause.
 pub(crate) fn resume(core: &Arc<Core>) -> Duration {
-    let topics = if core.writer.check_confirmable().is_ok() { core.meta.topics.resume_deletions() } else { Vec::new() };
+    let topics = if check_may_delete(core).is_ok() { core.meta.topics.resume_deletions() } else { Vec::new() };
     if !topics.is_empty() {
-        topics.iter().for_each(|topic| core.groups.forget_topic(topic));
+        topics.iter().for_each(|topic| core.meta.deletions.publish(Deleted::Topic(topic), Offsets::Deleted));
         let log = |deleted: Result<(), Refusal>| {
             deleted.unwrap_or_else(|cause| tracing::warn!(%cause, "the deletion of a topic is not finished yet"))
         };

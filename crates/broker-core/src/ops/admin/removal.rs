@@ -7,14 +7,16 @@ use rocketmq_codec::Refusal;
 
 use super::reset_offset::save_offsets;
 use crate::context::Core;
+use crate::deletion::{Deleted, Offsets};
 use crate::group::Fenced;
-use crate::meta::creators::Kind;
+use crate::meta::WritePolicy;
 use crate::meta::journal::Key;
 use crate::names;
 use crate::ops::offload::follow_up;
 use crate::ops::quotas::sizes;
 use crate::persist::Written;
 use crate::pipeline::confirm::Confirmation;
+use crate::services::housekeeping::persist_tables;
 use crate::services::runner::Attempt;
 
 /// Topics whose queues are to be deleted.
@@ -54,7 +56,12 @@ pub(super) fn remove_groups(
     then: Written,
 ) {
     let fenced = core.groups.deletion_fence.lock();
-    let retry_topics = distinct(groups.iter().flat_map(|group| core.groups.forget_group(group, clean_offsets)));
+    let offsets = if clean_offsets { Offsets::Deleted } else { Offsets::Kept };
+    let retry_topics = distinct(groups.iter().flat_map(|group| {
+        core.meta.groups.delete(group);
+        core.meta.deletions.publish(Deleted::Group(group), offsets);
+        core.groups.release_group(group, clean_offsets)
+    }));
     removed();
     let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));
     let then: Written = Box::new(move |deleted| match deleted {
@@ -66,11 +73,31 @@ pub(super) fn remove_groups(
     }
     drop(fenced);
     if clean_offsets {
-        // After a crash, old offsets would skip the first messages of a new group of this name.
-        follow_up(core, save_offsets, then);
+        follow_up(core, save_progress, then);
     } else {
         then(Ok(()));
     }
+}
+
+/// Writes the tables that are otherwise saved later. After a crash, old offsets would skip the first messages of a new
+/// topic or group of the name, and old batches and counts would pass to it.
+fn save_progress(core: &Core) -> Attempt {
+    save_offsets(core)?;
+    // The others lose no message, and their service repeats and reports a failure.
+    persist_tables(&core.meta, &core.stats, WritePolicy::Periodic);
+    Ok(())
+}
+
+/// Refuses unless this broker can delete now. A master that has not read its open POP checkpoints yet could not discard
+/// them, and would deliver their messages to a new group of the name.
+pub(super) fn check_may_delete(core: &Core) -> Result<(), Refusal> {
+    core.writer.check_confirmable()?;
+    core.groups.checkpoints.check_loaded().map_err(|_unloaded| {
+        let broker = &core.meta.config().broker_name;
+        Refusal::not_master(format!(
+            "broker {broker} is starting or stopping, and cannot delete now; retry in a moment"
+        ))
+    })
 }
 
 fn distinct(topics: impl Iterator<Item = String>) -> Vec<String> {
@@ -81,8 +108,7 @@ fn delete_topics(core: &Arc<Core>, fenced: Fenced<'_>, doomed: Doomed, removed: 
     for topic in &doomed.topics {
         core.meta.static_topics.delete(topic);
         core.meta.topics.begin_deletion(topic, core.writer.has_controller());
-        core.groups.forget_topic(topic);
-        core.meta.creators.put(Kind::Topic, topic, None);
+        core.meta.deletions.publish(Deleted::Topic(topic), Offsets::Deleted);
     }
     drop(fenced);
     removed();
@@ -107,8 +133,7 @@ pub(super) fn delete_when_written(core: &Arc<Core>, doomed: Doomed, removal: Con
         let then = core.meta.routes.publish_before(then);
         let topics = doomed.topics.clone();
         let prepare = move |core: &Core| {
-            // After a crash, old offsets would skip the first messages of a new topic of this name.
-            save_offsets(core)?;
+            save_progress(core)?;
             // The store records a deletion only for a topic with queues, and waiting messages are checked against that
             // record.
             for topic in topics

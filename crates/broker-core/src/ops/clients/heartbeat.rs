@@ -25,19 +25,13 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
     let (mut sub_changed, mut over_quota) = (false, Ok(()));
     for consumer in &heartbeat.consumer_data_set {
         let group = &*consumer.group_name;
-        let found = match using_groups(core, client.connection.account(), [group], || core.meta.groups.find(group)) {
-            Ok(found) => found,
-            // The client's other groups must not expire because of this one.
-            Err(refusal) => {
-                over_quota = Err(refusal);
-                continue;
-            }
-        };
-        // Only the deletion of its group removes a fingerprint.
-        if found.is_some() {
-            let known = core.clients.fingerprints.lock().insert(consumer.group_name.clone(), fingerprint);
-            sub_changed |= known.is_some_and(|known| known != fingerprint);
+        // The client's other groups must not expire because of this one.
+        if let Err(refusal) = using_groups(core, client.connection.account(), [group], || core.meta.groups.find(group))
+        {
+            over_quota = Err(refusal);
+            continue;
         }
+        sub_changed |= note_fingerprint(core, group, fingerprint).is_some_and(|known| known != fingerprint);
         let without_sub = fingerprint != 0 && heartbeat.without_sub;
         let began_ms = core.clock.now_ms();
         core.groups.join(consumer, client, without_sub)?;
@@ -50,6 +44,13 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
     }
     // A heartbeat without a fingerprint always has everything.
     over_quota.map(|()| fingerprint == 0 || sub_changed)
+}
+
+/// Returns the group's former fingerprint. Only its deletion removes one, so a group that does not exist gets none.
+fn note_fingerprint(core: &Core, group: &str, fingerprint: i32) -> Option<i32> {
+    let mut fingerprints = core.clients.fingerprints.lock();
+    core.meta.groups.get(group)?;
+    fingerprints.insert(group.to_owned(), fingerprint)
 }
 
 /// What the response to a heartbeat waits for: tools find a group by the route of its retry topic, which the first member creates.

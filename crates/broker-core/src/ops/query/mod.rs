@@ -16,6 +16,7 @@ use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::error::store_error;
 use crate::lanes::blocking::check_may_read;
+use crate::message::origin::Origin;
 
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
 pub(super) const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
@@ -56,7 +57,10 @@ pub fn by_offset(core: &Core, offset: i64) -> Result<Option<Vec<u8>>, Refusal> {
     let mut record = Vec::new();
     check_may_read(&core.store, offset)?;
     let is_found = core.store.record_at(offset, &mut record).map_err(store_error)?;
-    let is_removed = decode_record(&record, false).map_or(Ok(false), |(found, _)| spent::is_removed(core, &found))?;
+    let is_removed = match decode_record(&record, false) {
+        Ok((found, _)) => core.store.is_deleted(Origin::of(&found).place, offset) || spent::is_removed(core, &found)?,
+        Err(_) => false,
+    };
     Ok((is_found && !is_removed).then_some(record))
 }
 

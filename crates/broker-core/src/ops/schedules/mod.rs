@@ -199,5 +199,6 @@ fn report_overdue(core: &Core, name: &str, plan: &Plan, now_ms: i64) {
     let (count, failure) = (times.count(plan.done_ms(), now_ms), plan.failure.as_deref().unwrap_or_default());
     core.scheduler.missed.fetch_add(count, Ordering::Relaxed);
     let cause = format!("schedule {name} was paused or got another timing while it could not fire: {failure}");
-    core.stats.health.report_dropped(&plan.schedule.topic, count, &cause);
+    let topic = &plan.schedule.topic;
+    core.stats.health.report_dropped(topic, count, &cause, || core.meta.topics.contains(topic));
 }

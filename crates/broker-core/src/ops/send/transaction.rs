@@ -100,14 +100,12 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
     };
     let ticket = store_end(core, half, flag)?;
     claim.stored();
-    core.stats.half_messages.lock().add(topic, -1, core.clock.now_ms());
-    if let Some(topic) = core.meta.topics.select(topic) {
-        let ends = if is_commit { &topic.stats().commits } else { &topic.stats().rollbacks };
-        ends.add(1, 1, 0);
-    }
+    core.writer.count_half(topic, half.physical_offset, -1);
+    let Some(topic) = core.writer.topic_of(topic, half.physical_offset) else { return Ok(ticket) };
+    let ends = if is_commit { &topic.stats().commits } else { &topic.stats().rollbacks };
+    ends.add(1, 1, 0);
     if is_commit && let Some(measures) = &core.stats.measures {
-        let age_ms = core.clock.now_ms() - half.born_timestamp;
-        measures.commits.add(topic, (age_ms / 1_000) as f64);
+        measures.committed(topic.stats(), core.clock.now_ms() - half.born_timestamp);
     }
     Ok(ticket)
 }
@@ -179,6 +177,6 @@ pub fn resume_check(core: &Core, id: &str) -> Result<Ticket, Refusal> {
     let mut delivery = Delivery::new(&core.writer);
     delivery.add(InnerMessage::of(half, names::TRANS_HALF_TOPIC, 0, text))?;
     let ticket = delivery.commit()?;
-    core.stats.half_messages.lock().add(topic, 1, core.clock.now_ms());
+    core.writer.count_half(topic, core.store.max_physical_offset(), 1);
     Ok(ticket)
 }

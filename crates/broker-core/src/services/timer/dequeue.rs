@@ -48,7 +48,7 @@ impl Timers {
         let writer = Arc::clone(&self.writer);
         let open = self.open.entry(time).or_default();
         let (mut delivery, mut buffer, mut counts, mut handled) =
-            (Delivery::new(&writer), Vec::new(), Counts::default(), 0);
+            (Delivery::new(&writer), Vec::new(), Counts::new(&*writer), 0);
         for (_, _, unit) in open.waiting.iter().take(CHUNK).take_while(|(due_ms, ..)| *due_ms <= until_ms) {
             if delivery.is_full() {
                 break;
@@ -63,7 +63,7 @@ impl Timers {
             };
             let [topic, key] = properties::get_each(&message.properties, [name::REAL_TOPIC, name::UNIQ_KEY])
                 .map(Option::unwrap_or_default);
-            counts.add(topic, -unit.count());
+            counts.add(topic, unit.physical_offset, -unit.count());
             let rolls = unit.magic & magic::ROLL != 0 || due_ms(&message) > now_ms;
             let is_recalled = !open.recalled.is_empty() && open.recalled.contains(&format!("{topic}+{key}"));
             let is_done = !rolls && (is_recalled || unit.magic & magic::DELETE != 0);

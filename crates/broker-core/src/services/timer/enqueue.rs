@@ -45,7 +45,7 @@ impl Timers {
     fn enter_messages(&mut self, entries: &[QueueEntry], role: Role) -> Attempt<usize> {
         let writer = Arc::clone(&self.writer);
         let (now_ms, log_start) = (writer.clock.now_ms(), writer.store.min_physical_offset());
-        let (mut delivery, mut buffer, mut counts) = (Delivery::new(&writer), Vec::new(), Counts::default());
+        let (mut delivery, mut buffer, mut counts) = (Delivery::new(&writer), Vec::new(), Counts::new(&*writer));
         let (mut units, mut rolled, mut passed) = (Vec::new(), Vec::new(), entries.len());
         for (index, entry) in entries.iter().enumerate() {
             // The master of that time has reported what became of such a message.
@@ -71,10 +71,12 @@ impl Timers {
             }
             if is_read_again || entry.queue_offset < self.inherited_end {
                 rolled.extend(RolledCopy::of(&message, out_ms / self.precision_ms));
-            } else if let Some(measures) = &writer.stats.measures {
-                measures.delays.add(topic, (out_ms.saturating_sub(message.born_timestamp) / 1_000) as f64);
+            } else if let Some(measures) = &writer.stats.measures
+                && let Some(destination) = writer.topic_of(topic, entry.physical_offset)
+            {
+                measures.delayed(destination.stats(), out_ms.saturating_sub(message.born_timestamp));
             }
-            counts.add(topic, unit.count());
+            counts.add(topic, unit.physical_offset, unit.count());
             units.push(unit);
         }
         let Some(last) = entries.iter().take(passed).next_back() else { return Ok(0) };

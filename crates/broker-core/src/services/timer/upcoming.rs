@@ -63,9 +63,9 @@ impl Timers {
             listing.add(entry.physical_offset)?;
             Ok(listing.far_records < MAX_FAR_RECORDS)
         })?;
-        let topics = Vec::from_iter(writer.stats.timers.metrics.lock().timing_count.keys().cloned());
-        let hashes: HashSet<i32> =
-            topics.iter().filter(|topic| is_wanted(topic)).map(|topic| java_string_hash(topic)).collect();
+        let topics = writer.meta.topics.all();
+        let names = topics.iter().map(|topic| topic.name());
+        let hashes: HashSet<i32> = names.filter(|topic| is_wanted(topic)).map(java_string_hash).collect();
         for time in times {
             // No message is due before its slot, and its recall is in that slot at the latest.
             let last = listing.waiting().nth(count.saturating_sub(1));
