@@ -39,6 +39,12 @@ import { idleTimeout } from './idle-timeout.js'
 export interface ProducerInner {
   /** The topics it has sent to. */
   publishTopics(): Iterable<string>
+  /**
+   * Called before each periodic refresh of the routes.
+   *
+   * @param isMissing whether the name servers no longer know a topic
+   */
+  forgetIdleTopics?(isMissing: (topic: string) => boolean): void
   /** Whether it waits for the route of this topic. */
   isPublishTopicNeedUpdate(topic: string): boolean
   /** A topic's route was discovered or changed. */
@@ -524,7 +530,10 @@ export class ClientInstance {
         nameServers.refresh().catch((error: unknown) => this.#failed(error, 'finding the name servers'))
       })
     }
-    this.#tasks.every(FIRST_ROUTES_MS, pollNameServerInterval, () => void this.#topicRoutes.refreshAll())
+    this.#tasks.every(FIRST_ROUTES_MS, pollNameServerInterval, () => {
+      this.#topicRoutes.forgetIdle()
+      void this.#topicRoutes.refreshAll()
+    })
     this.#tasks.every(FIRST_HEARTBEAT_MS, heartbeatBrokerInterval, () => {
       this.routes.cleanOfflineBrokers()
       this.#forgetUnusedRoutes()

@@ -86,6 +86,10 @@ export class InnerProducer implements ProducerInner {
     this.#table?.forget()
   }
 
+  forgetIdleTopics(isMissing: (topic: string) => boolean): void {
+    this.#table?.forgetIdleTopics(isMissing)
+  }
+
   isPublishTopicNeedUpdate(topic: string): boolean {
     return this.#table?.isPublishTopicNeedUpdate(topic) ?? false
   }

@@ -32,6 +32,8 @@ export class TopicRouteService {
   readonly #context: TopicRouteContext
   readonly #lookups = new Map<string, Promise<TopicRouteData | undefined>>()
   readonly #oneOffLookups = new Map<string, Promise<TopicRouteData | undefined>>()
+  /** The topics that have a route here, and whose last lookup has found none. */
+  readonly #missing = new Set<string>()
 
   constructor(context: TopicRouteContext) {
     this.#context = context
@@ -60,7 +62,14 @@ export class TopicRouteService {
 
   /** Forgets the routes that no member uses any more. */
   forgetUnused(): void {
-    this.#context.routes.keepOnly(this.#wanted())
+    const { routes } = this.#context
+    routes.keepOnly(this.#wanted())
+    for (const topic of this.#missing) if (routes.get(topic) === undefined) this.#missing.delete(topic)
+  }
+
+  /** Lets the producers forget the topics that they no longer use, so that those are not looked up for ever. */
+  forgetIdle(): void {
+    for (const producer of this.#context.producers()) producer.forgetIdleTopics?.(topic => this.#missing.has(topic))
   }
 
   /** Refreshes the topics of all members, except those with a lookup in flight. Never rejects. */
@@ -106,7 +115,11 @@ export class TopicRouteService {
   async #lookUp(topic: string, template: TopicTemplate | undefined): Promise<TopicRouteData | undefined> {
     const { nameServerApi, waitOptions } = this.#context
     const found = await nameServerApi.getTopicRoute(template?.createTopicKey ?? topic, waitOptions())
-    if (found === undefined) return undefined
+    if (found === undefined) {
+      if (this.#context.routes.get(topic) !== undefined) this.#missing.add(topic)
+      return undefined
+    }
+    this.#missing.delete(topic)
     if (template !== undefined) return this.#accept(topic, clipQueueNums(found, template.defaultTopicQueueNums))
     const missing = this.#context.absentMasters.missingFrom(topic, found, this.#context.routes.get(topic))
     return missing.length === 0 ? this.#accept(topic, found) : this.#examine(topic, found, missing)

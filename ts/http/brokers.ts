@@ -14,6 +14,7 @@ import type { Target } from './call.js'
 import type { Caller, ClientKind } from './callers.js'
 import { Problem } from './problem.js'
 import type { Place } from './receive/handle.js'
+import { IdleMap } from '../client/idle-map.js'
 
 const GROUP = 'rocketmq-native-gateway-settle'
 /** Behind Apache's proxy each group has a connection, which closes by itself when it is idle. */
@@ -35,7 +36,7 @@ export class Brokers {
   readonly instance: ClientInstance
   readonly config: MemberConfig
   readonly status: ClientStatus
-  readonly #topics = new Set<string>()
+  readonly #topics = new IdleMap<true>()
   /** By group, the least recently used first. */
   readonly #proxies = new Map<string, Proxies>()
 
@@ -46,7 +47,8 @@ export class Brokers {
     this.instance = clientRegistry.getOrCreate(config, true)
     // As a producer it has its routes kept up to date, also through a failover.
     this.instance.registerProducer(GROUP, {
-      publishTopics: () => this.#topics,
+      publishTopics: () => this.#topics.keys(),
+      forgetIdleTopics: () => this.#topics.forgetIdle(),
       isPublishTopicNeedUpdate: () => false,
       updateTopicRoute: () => undefined,
       status: this.status
@@ -67,7 +69,7 @@ export class Brokers {
     if ((instance.routes.get(topic) ?? (await instance.updateTopicRoute(topic))) === undefined) {
       throw noSuchTopic(target.topic)
     }
-    this.#topics.add(topic)
+    this.#topics.set(topic, true)
     return { topic, group }
   }
 

@@ -595,6 +595,7 @@ export class Producer<Body = MessageBody> {
    */
   async #findTopics(instance: ClientInstance, table: PublishTable): Promise<void> {
     const { topics } = this.#config
+    table.keepAlways(topics)
     await Promise.all(
       topics.map(topic =>
         table.find(topic).catch((error: unknown) => instance.report(toError(error), `the route of topic ${topic}`))

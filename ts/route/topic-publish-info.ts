@@ -1,9 +1,9 @@
+import { javaStringHash } from '../message/java-hash.js'
 import { MessageQueue } from '../message/message-queue.js'
 import { brokerOfId } from './deduplication-id.js'
 import { queueOfLiteTopic } from './lite-topic.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
-import { queueOfOrderingKey } from './ordering-key.js'
 import { queueOfPriority } from './priority.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { liteQueues, publishQueues, writableBrokers } from './topic-route-data.js'
@@ -200,4 +200,9 @@ function placeOf(
 ): MessageQueue {
   const home = select(all, name)
   return overdue.size > 0 && overdue.has(home.brokerName) ? select(remaining, name) : home
+}
+
+/** The queue for an ordering key: the one that Java's `SelectMessageQueueByHash` selects for the same string. */
+export function queueOfOrderingKey(queues: readonly MessageQueue[], key: string): MessageQueue {
+  return queues[Math.abs(javaStringHash(key) % queues.length)]!
 }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { RECENT_JOIN_MS } from '../../../ts/consumer/rebalance/common-view.js'
 import type { MessageQueue, Producer } from '../../../ts/index.js'
-import { queueOfOrderingKey } from '../../../ts/route/ordering-key.js'
+import { queueOfOrderingKey } from '../../../ts/route/topic-publish-info.js'
 import { MAX_ABSENCE_MS } from '../../../ts/route/topic-route-data.js'
 import { NewGroup } from '../clients/new-group.js'
 import { KEYED_WAYS, SendLoop, UNKEYED_WAYS, type Way } from '../clients/send-loop.js'

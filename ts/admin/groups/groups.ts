@@ -28,13 +28,14 @@ import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/
 import { hasResponseCode, isChosen, orIfUnsupported } from '../requests/requests.js'
 import type { TopicAdmin } from '../topics/topics.js'
 import { deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** The consumer groups of a cluster; `admin.groups`. */
 export class GroupAdmin {
   readonly #requests: AdminRequests
   readonly #topics: TopicAdmin
   /** Caches which groups exist, because a lookup reads all groups of Apache's broker. */
-  readonly #seen = new Set<string>()
+  readonly #seen = new IdleMap<true>()
 
   constructor(requests: AdminRequests, topics: TopicAdmin) {
     this.#requests = requests
@@ -62,7 +63,7 @@ export class GroupAdmin {
   async *configs(broker: string, options: AdminCallOptions = {}): AsyncGenerator<GroupConfig, void, void> {
     const { address } = await this.#requests.broker(broker, options)
     for await (const response of readPages(this.#requests, address, GROUP_TABLE, options)) {
-      this.#seen.add(response.text('groupName'))
+      this.#seen.set(response.text('groupName'), true)
       yield groupConfig(response)
     }
   }
@@ -300,7 +301,7 @@ export class GroupAdmin {
   }
 
   async #isKnown(group: string, options: AdminCallOptions): Promise<boolean> {
-    if (this.#seen.has(group)) return true
+    if (this.#seen.get(group)) return true
     for (const { address } of await this.#requests.chosenForListing({ signal: options.signal })) {
       if ((await this.#find(group, address, options)) !== undefined) return true
     }
@@ -312,7 +313,7 @@ export class GroupAdmin {
     const finder = options[GROUP_FINDER]
     if (finder !== undefined) return finder.find(group, address, options)
     const found = await readGroupOrAll(this.#requests, address, group, options)
-    for (const name of found.keys()) this.#seen.add(name)
+    for (const name of found.keys()) this.#seen.set(name, true)
     return found.get(group)
   }
 }

@@ -5,7 +5,7 @@ import type { Producer } from '../../producer/producer.js'
 import { inBulk } from '../../producer/send/arguments.js'
 import type { SendOptions } from '../../producer/types.js'
 import type { SendResult } from '../../client/send/result.js'
-import { queueOfOrderingKey } from '../../route/ordering-key.js'
+import { queueOfOrderingKey } from '../../route/topic-publish-info.js'
 import { queueOfPriority } from '../../route/priority.js'
 import type { ImportedMessage } from '../../message/message-json.js'
 

@@ -13,6 +13,7 @@ import { FirstBurst } from './first-burst.js'
 import type { Gate } from './gate.js'
 import type { SendResult } from './result.js'
 import type { Sender } from './sender.js'
+import { IdleMap } from '../idle-map.js'
 
 /** An operator may raise the broker's limit. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
@@ -73,9 +74,9 @@ export class ListSupport {
    * The topics that have taken a message without `keys`. One with compaction refuses such a message only if it is sent
    * by itself. In a list it is acknowledged, and never delivered.
    */
-  readonly #takesKeyless = new Set<string>()
+  readonly #takesKeyless = new IdleMap<true>()
   /** By topic. */
-  readonly #firstBursts = new Map<string, FirstBurst>()
+  readonly #firstBursts = new IdleMap<FirstBurst>()
 
   constructor(sender: Sender, batcher: BrokerBatcher) {
     this.#sender = sender
@@ -174,7 +175,7 @@ export class ListSupport {
   /** @param wasKeyless whether the message had no `keys`, and could have gone into a list */
   noteStored(result: SendResult, wasKeyless: boolean): void {
     const { topic } = result.messageQueue
-    if (wasKeyless) this.#takesKeyless.add(topic)
+    if (wasKeyless && !this.#takesKeyless.get(topic)) this.#takesKeyless.set(topic, true)
     this.#noteProperties(result)
     const burst = this.#firstBursts.get(topic)
     if (burst === undefined) return
@@ -252,7 +253,7 @@ export class ListSupport {
   #knowsEnough(content: SendContent): boolean {
     const features = this.#features
     if (features === undefined || this.#getsNoLists(features)) return false
-    return this.#stored !== undefined && (!isKeyless(content) || this.#takesKeyless.has(content.topic))
+    return this.#stored !== undefined && (!isKeyless(content) || this.#takesKeyless.get(content.topic) === true)
   }
 
   #endIfKnown(burst: FirstBurst): void {

@@ -4,6 +4,7 @@ import { ResponseCode, RequestCode } from '../../remoting/request-code.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { timers } from '../../timers.js'
 import type { Sender } from './sender.js'
+import { IdleMap } from '../idle-map.js'
 
 /** A topic is looked up again after this long, because its type can change. */
 const RECHECK_MS = 5_000
@@ -23,7 +24,7 @@ export interface TopicCheck {
 /** Finds out which topics deliver by priority; Apache's routes do not have a topic's type. */
 export class PriorityTopics {
   readonly #sender: Sender
-  readonly #checks = new Map<string, TopicCheck>()
+  readonly #checks = new IdleMap<TopicCheck>()
 
   constructor(sender: Sender) {
     this.#sender = sender

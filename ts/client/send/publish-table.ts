@@ -11,13 +11,29 @@ import { type TopicRouteData, byBrokerName } from '../../route/topic-route-data.
 import { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { SendSettings } from './types.js'
 import { timers } from '../../timers.js'
+import { IDLE_MS, IdleMap } from '../idle-map.js'
 
 const REFRESH_INTERVAL_MS = 1_000
-const MAX_NAMES = 65_536
+/**
+ * How long a topic that the name servers no longer know may be unused. They also lack it while all its masters
+ * restart, and its keys have to stay in their places for that long.
+ */
+const MISSING_IDLE_MS = 2 * 60_000
 
 interface TopicNames {
   readonly wire: string
   readonly user: string
+}
+
+/** A topic that the producer has used. */
+interface UsedTopic {
+  /** Undefined until it has had a route. */
+  info: TopicPublishInfo | undefined
+  /** Whether it was used since {@link PublishTable.forgetIdleTopics}, so that a send need not read the clock. */
+  isUsed: boolean
+  usedAtMs: number
+  /** When a failure has last refreshed its route. */
+  refreshedMs: number
 }
 
 /** The brokers on which sends have yet to create a new topic, by the template's route. */
@@ -34,18 +50,17 @@ export class PublishTable implements ProducerInner {
   readonly status: ClientStatus | undefined
   readonly #instance: ClientInstance
   readonly #config: SendSettings
-  readonly #infos = new Map<string, TopicPublishInfo | undefined>()
+  readonly #topics = new Map<string, UsedTopic>()
+  #alwaysKept: readonly string[] = []
   /** The last lookup, cached because most sends go to one topic. */
   #lastTopic: string | undefined
   #lastInfo: TopicPublishInfo | undefined
   /** With a namespace, the names that were last looked up, by the name that was given. */
-  readonly #names = new Map<string, TopicNames>()
+  readonly #names = new IdleMap<TopicNames>()
   /** Shared, because a new producer's whole first burst waits for one. */
   readonly #lookups = new Map<string, Promise<TopicPublishInfo>>()
   /** The topics whose first sends wait for the masters to respond. Later sends must not overtake them. */
   readonly #greeting = new Set<string>()
-  /** By topic, when a failure has last refreshed its route. */
-  readonly #refreshedMs = new Map<string, number>()
   readonly #creations = new Map<string, Creation>()
 
   constructor(instance: ClientInstance, config: SendSettings, status?: ClientStatus) {
@@ -56,32 +71,58 @@ export class PublishTable implements ProducerInner {
 
   /** Only topics with a route: sends look up the others themselves, and report failures. */
   publishTopics(): Iterable<string> {
-    const topics = [...this.#infos.keys()].filter(topic => this.#infos.get(topic) !== undefined)
+    const topics = [...this.#topics.keys()].filter(topic => this.#topics.get(topic)!.info !== undefined)
     // The client keeps the address of a broker only while it is in the route of a topic that is in use.
     return this.#creations.size === 0 ? topics : [...topics, this.#config.createTopicKey]
   }
 
   isPublishTopicNeedUpdate(topic: string): boolean {
     if (timers.now() >= (this.#creations.get(topic)?.untilMs ?? Infinity)) return true
-    return this.#infos.has(topic) && this.#usable(topic) === undefined
+    return this.#topics.has(topic) && this.#usable(topic) === undefined
   }
 
   updateTopicRoute(topic: string, route: TopicRouteData): void {
-    if (!this.#infos.has(topic)) return
+    const known = this.#topics.get(topic)
+    if (known === undefined) return
     const name = this.userTopic(topic)
     this.#lastTopic = undefined
     this.#lastInfo = undefined
-    this.#infos.set(topic, new TopicPublishInfo(name, this.#withTemplate(topic, route), this.#infos.get(topic)))
+    known.info = new TopicPublishInfo(name, this.#withTemplate(topic, route), known.info)
   }
 
   /** Stops using a topic, or all. The next send looks it up again. */
   forget(topic?: string): void {
-    for (const each of topic === undefined ? [...this.#infos.keys()] : [this.wireTopic(topic)]) {
-      this.#infos.delete(each)
-      this.#creations.delete(each)
-      this.#refreshedMs.delete(each)
-    }
+    for (const each of topic === undefined ? [...this.#topics.keys()] : [this.wireTopic(topic)]) this.#forget(each)
+  }
+
+  /** These topics are never forgotten for being idle. */
+  keepAlways(topics: readonly string[]): void {
+    this.#alwaysKept = topics.map(topic => this.wireTopic(topic))
+  }
+
+  /**
+   * One topic of each broker stays however long it is idle. The client would otherwise leave that broker, and get none
+   * of its transaction checks.
+   */
+  forgetIdleTopics(isMissing: (topic: string) => boolean): void {
+    const nowMs = timers.now()
+    // So that the next send marks its topic.
     this.#lastTopic = undefined
+    const idle = new Set<string>()
+    for (const [topic, known] of this.#topics) {
+      if (known.isUsed) known.usedAtMs = nowMs
+      known.isUsed = false
+      const maxIdleMs = known.info === undefined || isMissing(topic) ? MISSING_IDLE_MS : IDLE_MS
+      if (nowMs - known.usedAtMs >= maxIdleMs && !this.#alwaysKept.includes(topic)) idle.add(topic)
+    }
+    if (idle.size === 0) return
+    const brokersOf = (topic: string): string[] => (isMissing(topic) ? [] : this.#brokersOf(topic))
+    const reached = new Set([...this.#topics.keys()].filter(topic => !idle.has(topic)).flatMap(brokersOf))
+    for (const topic of idle) {
+      const unreached = brokersOf(topic).filter(name => !reached.has(name))
+      if (unreached.length === 0) this.#forget(topic)
+      for (const name of unreached) reached.add(name)
+    }
   }
 
   /**
@@ -123,7 +164,7 @@ export class PublishTable implements ProducerInner {
   /** The master of a queue that the application chose. The producer uses its topic from now on. */
   masterAddress(mq: MessageQueue): Promise<string> {
     const wireQueue = this.wireQueue(mq)
-    if (!this.#infos.has(wireQueue.topic)) this.#infos.set(wireQueue.topic, undefined)
+    this.#use(wireQueue.topic)
     return this.#instance.masterAddress(wireQueue)
   }
 
@@ -137,14 +178,16 @@ export class PublishTable implements ProducerInner {
 
   /** The last publish info of a topic, even if it has no writable queue now. */
   last(topic: string): TopicPublishInfo | undefined {
-    return this.#infos.get(this.wireTopic(topic))
+    return this.#topics.get(this.wireTopic(topic))?.info
   }
 
   /** The cached publish info of a topic, if it has a writable queue. */
   get(topic: string): TopicPublishInfo | undefined {
     if (topic === this.#lastTopic) return this.#lastInfo
     const wireTopic = this.wireTopic(topic)
-    const info = this.#greeting.has(wireTopic) ? undefined : this.#usable(wireTopic)
+    const known = this.#topics.get(wireTopic)
+    if (known !== undefined) known.isUsed = true
+    const info = known?.info?.ok === true && !this.#greeting.has(wireTopic) ? known.info : undefined
     this.#lastTopic = topic
     this.#lastInfo = info
     return info
@@ -166,7 +209,7 @@ export class PublishTable implements ProducerInner {
   async #lookUp(name: string, timeoutMs: number): Promise<TopicPublishInfo> {
     const topic = this.wireTopic(name)
     const isFirst = this.#usable(topic) === undefined
-    if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
+    this.#use(topic)
     const { createTopicKey } = this.#config
     // A heartbeat creates a retry topic with one queue, and Apache's broker responds before that has a route.
     const defaultTopicQueueNums = topic.startsWith(RETRY_PREFIX) ? 1 : this.#config.defaultTopicQueueNums
@@ -200,9 +243,10 @@ export class PublishTable implements ProducerInner {
    */
   refresh(name: string): void {
     const topic = this.wireTopic(name)
+    const known = this.#use(topic)
     const nowMs = timers.now()
-    if (nowMs - (this.#refreshedMs.get(topic) ?? -Infinity) < REFRESH_INTERVAL_MS) return
-    this.#refreshedMs.set(topic, nowMs)
+    if (nowMs - known.refreshedMs < REFRESH_INTERVAL_MS) return
+    known.refreshedMs = nowMs
     const instance = this.#instance
     instance.updateTopicRoute(topic).catch((error: unknown) => {
       if (instance.state === ServiceState.RUNNING) instance.report(toError(error), 'refreshing topic routes')
@@ -237,7 +281,6 @@ export class PublishTable implements ProducerInner {
     if (known !== undefined) return known
     const { namespace } = this.#config
     const names = { wire: wrapNamespace(namespace, topic), user: withoutNamespace(namespace, topic) }
-    if (this.#names.size === MAX_NAMES) this.#names.clear()
     this.#names.set(topic, names)
     return names
   }
@@ -249,18 +292,34 @@ export class PublishTable implements ProducerInner {
   }
 
   #mastersOf(topic: string): string[] {
-    const names = new Set(this.#usable(topic)?.messageQueues.map(mq => this.brokerNameOf(mq)))
-    return [...names].flatMap(name => this.#instance.routes.masterAddress(name) ?? [])
+    return this.#brokersOf(topic).flatMap(name => this.#instance.routes.masterAddress(name) ?? [])
+  }
+
+  #brokersOf(topic: string): string[] {
+    return [...new Set(this.#usable(topic)?.messageQueues.map(mq => this.brokerNameOf(mq)))]
+  }
+
+  #use(topic: string): UsedTopic {
+    const known = this.#topics.get(topic) ?? { info: undefined, isUsed: true, usedAtMs: 0, refreshedMs: -Infinity }
+    known.isUsed = true
+    this.#topics.set(topic, known)
+    return known
+  }
+
+  #forget(topic: string): void {
+    this.#topics.delete(topic)
+    this.#creations.delete(topic)
+    this.#lastTopic = undefined
   }
 
   #adopt(topic: string, route: TopicRouteData): void {
     if (this.#usable(topic) !== undefined) return
-    if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
+    this.#use(topic)
     this.updateTopicRoute(topic, route)
   }
 
   #usable(topic: string): TopicPublishInfo | undefined {
-    const info = this.#infos.get(topic)
+    const info = this.#topics.get(topic)?.info
     return info?.ok === true ? info : undefined
   }
 }

@@ -5,6 +5,7 @@ import { idleTimeout } from '../idle-timeout.js'
 import { type SendContent, withoutProperties } from './content.js'
 import type { Master } from './master.js'
 import type { Sender } from './sender.js'
+import { IdleMap } from '../idle-map.js'
 
 const PER_MESSAGE_PROPERTIES = [
   MessageConst.UNIQ_KEY,
@@ -21,7 +22,7 @@ const PER_MESSAGE_PROPERTIES = [
 export class QueueTypes {
   readonly #sender: Sender
   /** By address and topic, whether the queues are of type BatchCQ. */
-  readonly #storesWhole = new Map<string, boolean>()
+  readonly #storesWhole = new IdleMap<boolean>()
   readonly #lookups = new Map<string, Promise<void>>()
 
   constructor(sender: Sender) {
@@ -30,7 +31,8 @@ export class QueueTypes {
 
   /** Whether a list with an id has to wait for {@link find}. */
   isUnknown({ address, latest }: Master, topic: string): boolean {
-    return latest?.copiesListHeader === true && latest.hasAttributes && !this.#storesWhole.has(`${address} ${topic}`)
+    if (latest?.copiesListHeader !== true || !latest.hasAttributes) return false
+    return this.#storesWhole.get(`${address} ${topic}`) === undefined
   }
 
   /** Calls for one topic and broker share their request. @throws the errors of a request */

@@ -1,6 +1,7 @@
 import type { RemotingCommand } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
 import { Gate } from './gate.js'
+import { IdleMap } from '../idle-map.js'
 
 /** An allowance grows with a shorter wait and shrinks with a longer one, so the broker has room for single sends. */
 const STEADY_WAIT_MS = 500
@@ -18,8 +19,8 @@ export class Allowance {
 export class QuotaWaits {
   /** 0 while there is no wait, so that sends need not read the clock. */
   #userUntilMs = 0
-  readonly #topicsUntilMs = new Map<string, number>()
-  readonly #allowances = new Map<string, Allowance>()
+  readonly #topicsUntilMs = new IdleMap<number>()
+  readonly #allowances = new IdleMap<Allowance>({ keeps: ({ inFlight }) => inFlight > 0 })
 
   /** Takes the waits of a response. Each is 0 if there is none. */
   note(topic: string, userWaitMs: number, topicWaitMs: number): void {

@@ -67,7 +67,7 @@ export class SendQueue {
   resumedAtMs = -Infinity
   /** The size of its last list, which the next one will probably need too. */
   lastListBytes = 0
-  readonly sequence = new Sequence()
+  readonly sequence: Sequence
   readonly turns = new KeyTurns(() => this.#recall())
   readonly #retryTimer: RetryTimer
   #state: State = 'flowing'
@@ -80,7 +80,8 @@ export class SendQueue {
   #mayHaveSingles = false
   #isAdvancing = false
 
-  constructor(retryTimer: RetryTimer) {
+  constructor(retryTimer: RetryTimer, firstNumber: number) {
+    this.sequence = new Sequence(firstNumber)
     this.#retryTimer = retryTimer
   }
 
@@ -299,9 +300,18 @@ let lastSeries = 0
  * follows another in flight only if it has stored that one.
  */
 export class Sequence {
-  #number = 1
+  #number: number
   #follows = false
   #series: number | undefined
+
+  constructor(firstNumber: number) {
+    this.#number = firstNumber
+  }
+
+  /** The number of the next attempt. */
+  get number(): number {
+    return this.#number
+  }
 
   /**
    * The field for the next attempt. Our broker 0.6.0 checks no number, but once a quota has refused a send, it refuses

@@ -1,14 +1,21 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import { SendQueue } from './send-queue.js'
 import type { RetryTimer } from './retry-timer.js'
+import { IdleMap, type IdleRules } from '../idle-map.js'
 
 /** The send queues of a producer. */
 export class SendQueues {
   readonly #retryTimer: RetryTimer
-  readonly #ofQueues = new Map<string, SendQueue>()
+  /** A broker may still know the last number of a send queue that was forgotten, so new ones begin above all of those. */
+  #firstNumber = 1
+  readonly #rules: IdleRules<SendQueue> = {
+    keeps: sendQueue => !isEmpty(sendQueue),
+    forgotten: ({ sequence }) => (this.#firstNumber = Math.max(this.#firstNumber, sequence.number))
+  }
+  readonly #ofQueues = new IdleMap(this.#rules)
   /** By topic, for the sends that wait for its route, and for those that have found none of its brokers available. */
-  readonly #forRoutes = new Map<string, SendQueue>()
-  readonly #forBrokers = new Map<string, SendQueue>()
+  readonly #forRoutes = new IdleMap(this.#rules)
+  readonly #forBrokers = new IdleMap(this.#rules)
 
   constructor(retryTimer: RetryTimer) {
     this.#retryTimer = retryTimer
@@ -16,8 +23,7 @@ export class SendQueues {
 
   /** Whether no send waits in any of them, or counts as in flight. */
   get areIdle(): boolean {
-    const all = [this.#forRoutes, this.#forBrokers, this.#ofQueues].flatMap(sendQueues => [...sendQueues.values()])
-    return all.every(sendQueue => sendQueue.isIdle && sendQueue.turns.isEmpty)
+    return [this.#forRoutes, this.#forBrokers, this.#ofQueues].every(sendQueues => sendQueues.values().every(isEmpty))
   }
 
   of(mq: MessageQueue): SendQueue {
@@ -47,9 +53,13 @@ export class SendQueues {
     }
   }
 
-  #sendQueueIn(sendQueues: Map<string, SendQueue>, key: string): SendQueue {
+  #sendQueueIn(sendQueues: IdleMap<SendQueue>, key: string): SendQueue {
     let sendQueue = sendQueues.get(key)
-    if (sendQueue === undefined) sendQueues.set(key, (sendQueue = new SendQueue(this.#retryTimer)))
+    if (sendQueue === undefined) sendQueues.set(key, (sendQueue = new SendQueue(this.#retryTimer, this.#firstNumber)))
     return sendQueue
   }
+}
+
+function isEmpty(sendQueue: SendQueue): boolean {
+  return sendQueue.isIdle && sendQueue.turns.isEmpty
 }

@@ -51,6 +51,7 @@ import { failureOf } from '../config/record-failure.js'
 import type { Popping } from './popping.js'
 import type { RetryLimit } from './retry-limits.js'
 import { retryLimitOf } from './retry-limits.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** The behaviour specific to a kind of consumer. */
 export interface ConsumerKind {
@@ -107,8 +108,13 @@ export class GroupMember {
   readonly #handOver: HandOver
   readonly #rebalance: Rebalance
   readonly #pullContext: PullContext
-  readonly #stats = new Map<string, ConsumeStats>()
-  readonly #fetchLimits = new Map<string, FetchLimit>()
+  /** A reader holds the statistics of its topic, and does not ask for them again. */
+  readonly #stats = new IdleMap<ConsumeStats>({
+    keeps: (_, topic) => this.instance.routes.get(topic) !== undefined,
+    forgotten: ({ expired }) => (this.#expiredOfFormerTopics += expired)
+  })
+  #expiredOfFormerTopics = 0
+  readonly #fetchLimits = new IdleMap<FetchLimit>()
   readonly #hooks: ConsumerHooks | undefined
   /** The later subscriptions whose start is not stored yet. */
   readonly #subscribing = new Set<Promise<unknown>>()
@@ -191,7 +197,7 @@ export class GroupMember {
 
   /** How many messages expired before this member could pull them. */
   get expiredMessages(): number {
-    return [...this.#stats.values()].reduce((sum, { expired }) => sum + expired, 0)
+    return this.#stats.values().reduce((sum, { expired }) => sum + expired, this.#expiredOfFormerTopics)
   }
 
   /** Whether it has begun to join, and has not begun to leave. */
@@ -339,6 +345,7 @@ export class GroupMember {
   /** Removes a subscription. */
   unsubscribe(topic: string): void {
     this.subscriptions.current.delete(topic)
+    this.startOffset.unsubscribed(topic)
     this.popping?.update()
     void this.#sendHeartbeat()
   }

@@ -9,6 +9,7 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import type { OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** The timeout of a request, as in Java. */
 const REQUEST = idleTimeout(5_000)
@@ -25,7 +26,7 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   readonly #group: string
   readonly #zeroIfNotFound: boolean
   /** The first write for each topic and broker. */
-  readonly #firstWrites = new Map<string, Promise<unknown>>()
+  readonly #firstWrites = new IdleMap<Promise<unknown>>()
   /** The last write in flight of each queue. Apache's broker may reorder concurrent requests, so the next one waits. */
   readonly #writes = new Map<string, Promise<unknown>>()
   /** Queues whose offset the master may lack, although it is unchanged. */
@@ -178,7 +179,7 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     const place = `${mq.topic}@${this.#instance.routes.brokerNameOf(mq)}`
     const write = endOf(this.#writes.get(mq.key) ?? this.#firstWrites.get(place)).then(send)
     this.#writes.set(mq.key, write)
-    if (!this.#firstWrites.has(place)) this.#firstWrites.set(place, Promise.allSettled([write]))
+    if (this.#firstWrites.get(place) === undefined) this.#firstWrites.set(place, Promise.allSettled([write]))
     try {
       return await write
     } finally {

@@ -65,6 +65,10 @@ export class StartOffset {
     this.#ages.set(topic, new GroupAge(this.#ageContext, topic))
   }
 
+  unsubscribed(topic: string): void {
+    this.#ages.delete(topic)
+  }
+
   /** Notes that the application has chosen these queues, so that the others are left to other programs. */
   assigned(queues: readonly MessageQueue[]): void {
     this.#pins.assigned = new Set(queues.map(({ key }) => key))

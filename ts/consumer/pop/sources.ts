@@ -138,6 +138,7 @@ export class Sources {
   update(): void {
     const { instance, subscriptions, config } = this.#member
     this.#search.begin()
+    for (const topic of this.#wereMissing) if (!subscriptions.current.has(topic)) this.#wereMissing.delete(topic)
     const before = new Map(this.all.map(source => [keyOf(source.subscription, source.brokerName), source]))
     this.all = [...subscriptions.current.values()].flatMap(subscription => {
       const { topic } = subscription

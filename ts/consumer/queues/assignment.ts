@@ -179,6 +179,12 @@ export class Assignment {
     return this.#shares.has(topic)
   }
 
+  /** Releases the queues of a topic that is no longer subscribed to. */
+  giveUp(topic: string): void {
+    this.assign(topic, [], 'none')
+    this.#shares.delete(topic)
+  }
+
   /**
    * Replaces the assigned queues of a topic.
    *

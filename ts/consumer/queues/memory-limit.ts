@@ -1,4 +1,5 @@
 import type { MessageQueue } from '../../message/message-queue.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** The part of the limit by which topics that hold nothing may pass it. */
 const HEADROOM = 0.25
@@ -15,7 +16,7 @@ interface Waiter {
 export class MemoryLimit {
   readonly #limitBytes: number
   #usedBytes = 0
-  readonly #bytesByTopic = new Map<string, number>()
+  readonly #bytesByTopic = new IdleMap<number>({ keeps: bytes => bytes > 0 })
   /** By broker: the number of pulls whose responses are counted in advance. */
   readonly #reservations = new Map<string, number>()
   /** Oldest first, so that a busy queue cannot keep the room that it frees. */

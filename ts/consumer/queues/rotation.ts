@@ -1,4 +1,5 @@
 import { Fifo } from './fifo.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** The longest time for which a topic leaves its turns to the others because of one call. */
 const MAX_REST_MS = 5_000
@@ -84,7 +85,7 @@ export class Lane {
  * misses its turns while it is not {@link Load.dueMs | due}, and another one is due earlier.
  */
 export class Rotation<Item extends { readonly lane: Lane }> {
-  readonly #topics = new Map<string, Topic>()
+  readonly #topics = new IdleMap<Topic>({ keeps: ({ running, waiting }) => running > 0 || waiting.size > 0 })
   /** The topics that have items. */
   readonly #waiting = new Ring<Topic>()
   readonly #workers: number
@@ -114,7 +115,7 @@ export class Rotation<Item extends { readonly lane: Lane }> {
     return this.#waiting.first!.waiting.first!.items.first as Item
   }
 
-  /** Undefined if the topic has never had an item. */
+  /** Undefined if the topic has had no item for long. */
   loadOf(topic: string): Load | undefined {
     return this.#topics.get(topic)
   }

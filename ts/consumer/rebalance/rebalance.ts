@@ -131,7 +131,7 @@ export class Rebalance {
     this.error = failure
     for (const topic of this.#queues.topics) {
       if (current.has(topic)) continue
-      this.#assignment.assign(topic, [], 'none')
+      this.#assignment.giveUp(topic)
       this.#queues.delete(topic)
       this.#lastShares.delete(topic)
     }

@@ -16,6 +16,7 @@ import type { ProducerContext } from '../send/context.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
 import { timers } from '../../timers.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** The first request to a topic waits for at most this share of its time until all brokers know this client. */
 const HEARTBEAT_SHARE = 1 / 3
@@ -41,7 +42,7 @@ export const interimReplies = new WeakMap<AbortSignal, (reply: MessageExt) => bo
 export class PendingRequests {
   readonly #all = new Set<PendingRequest>()
   /** Topics whose brokers know this client, so that they can push replies to it. */
-  readonly #registered = new Set<string>()
+  readonly #registered = new IdleMap<true>()
 
   /**
    * Sends a request and waits for the reply (`impl/producer/DefaultMQProducerImpl.java#request`).
@@ -82,9 +83,9 @@ export class PendingRequests {
     request: PendingRequest
   ): Promise<void> {
     try {
-      if (!this.#registered.has(message.topic)) {
+      if (!this.#registered.get(message.topic)) {
         await registerWithBrokers(context, message.topic, args.timeoutMs * HEARTBEAT_SHARE)
-        this.#registered.add(message.topic)
+        this.#registered.set(message.topic, true)
       }
       const timeoutMs = request.leftMs()
       if (timeoutMs <= 0 || request.ended) return

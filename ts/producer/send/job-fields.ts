@@ -11,6 +11,7 @@ import { unknownTypeError } from '../../client/send/failure.js'
 import type { ProducerContext } from './context.js'
 import type { TopicKind } from '../../client/send/priority-topics.js'
 import { PriorityTopics } from '../../client/send/priority-topics.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 /** Whether a message needs {@link JobFields}. Nearly none does. */
 export function hasJobFields(message: Message): boolean {
@@ -24,7 +25,7 @@ export function hasJobFields(message: Message): boolean {
 export class JobFields {
   readonly #context: ProducerContext
   readonly #topics: PriorityTopics
-  readonly #reported = new Set<string>()
+  readonly #reported = new IdleMap<true>()
   /** By topic, the lookup of its type that sends wait for. */
   readonly #awaited = new Map<string, Promise<void>>()
 
@@ -151,8 +152,8 @@ export class JobFields {
   }
 
   #report(topic: string, field: string, text: string): void {
-    if (this.#reported.has(text)) return
-    this.#reported.add(text)
+    if (this.#reported.get(text)) return
+    this.#reported.set(text, true)
     // Process warnings are rate-limited by this text, so it names the field.
     const doing = `sending the field ${field} to topic ${topic}`
     this.#context.table.status?.report(new InvalidArgumentError(text), doing)

@@ -37,6 +37,7 @@ import type {
 import { LocalTransactionState, commitOrRollback } from './types.js'
 import type { SendResult } from '../../client/send/result.js'
 import { SendStatus } from '../../client/send/result.js'
+import { IdleMap } from '../../client/idle-map.js'
 
 const STATES: ReadonlySet<unknown> = new Set(Object.values(LocalTransactionState))
 const UNKNOW = { state: LocalTransactionState.UNKNOW, error: undefined } as const
@@ -82,7 +83,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   readonly #checkLimits: CheckLimits
   readonly #running = new Set<Promise<unknown>>()
   readonly #commits = new OrderedCommits()
-  readonly #announced = new Set<string>()
+  readonly #announced = new IdleMap<true>()
   #hasWarnedOfNoResult = false
   #context: ProducerContext | undefined
   #checks: TransactionChecks | undefined
@@ -315,8 +316,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
 
   /** Registers with the topic's brokers now, so that they can send checks before the next regular heartbeat. */
   #announce(context: ProducerContext, topic: string): void {
-    if (this.#announced.has(topic)) return
-    this.#announced.add(topic)
+    if (this.#announced.get(topic)) return
+    this.#announced.set(topic, true)
     registerWithBrokers(context, topic).catch((error: unknown) =>
       context.instance.report(toError(error), 'a heartbeat')
     )
