@@ -1,10 +1,13 @@
 import { Command, Option } from 'commander'
+import type { Admin } from '../../admin/admin.js'
 import type { GroupLimitSettings } from '../../admin/groups/group-limit-settings.js'
 import type { GroupMembers } from '../../admin/groups/group-members.js'
 import type { GroupConfig, GroupSettings } from '../../admin/groups/group-settings.js'
 import type { LiteGroupSettings } from '../../admin/groups/lite-group-settings.js'
+import { unlessRefused } from '../../admin/requests/requests.js'
 import { limitsText } from '../../client/group-limits.js'
 import { compareText } from '../../message/message-queue.js'
+import { RETRY_PREFIX, retryTopicOf } from '../../message/topics.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { positive, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
@@ -28,6 +31,7 @@ import type { Attempts, GroupActivity } from './group-activity.js'
 import { attemptsText, readActivity, readAttempts } from './group-activity.js'
 import { listGroups } from './group-list.js'
 import { type GroupReport, forEachGroup, lagLines, readGroup } from './lag.js'
+import { countedRetries, waitingFor } from './purge.js'
 import { whereOf } from './topics.js'
 
 interface Options extends AdminCommandOptions {
@@ -307,13 +311,26 @@ async function update(terminal: Terminal, group: string, options: Options): Prom
 
 async function remove(terminal: Terminal, group: string, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const [members, letters] = await Promise.all([
+    const [members, letters, retries] = await Promise.all([
       admin.groups.members(group),
-      admin.messages.countDeadLetters(group, { all: true })
+      admin.messages.countDeadLetters(group, { all: true }),
+      countDeletedRetries(admin, group, options)
     ])
     const online = members === undefined ? '' : ` It has ${members.connections.length} connected members.`
-    await confirm(terminal, `Delete group ${group} with ${grouped(letters)} dead letters?${online}`, options)
+    const also = retries === 0 ? '' : ` and ${countedRetries(retries)}`
+    await confirm(terminal, `Delete group ${group} with ${grouped(letters)} dead letters${also}?${online}`, options)
     await admin.groups.delete(group, { offsets: options.keepOffsets !== true, ...whereOf(options) })
+    terminal.printError(`group ${group} was deleted${retries === 0 ? '' : `, with ${countedRetries(retries)}`}`)
   })
-  terminal.printError(`group ${group} was deleted`)
+}
+
+/** POP retries go with the offsets, and the group's own retry topic goes unless brokers are named. */
+async function countDeletedRetries(admin: Admin, group: string, options: Options): Promise<number> {
+  const ownTopic = retryTopicOf(group)
+  const isDeleted = (topic: string): boolean =>
+    topic === ownTopic ? options.broker === undefined : topic.startsWith(RETRY_PREFIX) && options.keepOffsets !== true
+  const queues = (await unlessRefused(admin.groups.lag(group, whereOf(options))))?.queues ?? []
+  const due = queues.filter(({ queue }) => isDeleted(queue.topic)).reduce((sum, { lag }) => sum + lag.toNumber(), 0)
+  const backingOff = isDeleted(ownTopic) ? await waitingFor(admin, ownTopic) : undefined
+  return due + (backingOff?.delayed ?? 0)
 }

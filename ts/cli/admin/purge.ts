@@ -1,4 +1,6 @@
 import type { Command } from 'commander'
+import type { Admin } from '../../admin/admin.js'
+import { unlessRefused } from '../../admin/requests/requests.js'
 import type { DroppedMessages, PurgeOptions, StoredMessages, WaitingCopies } from '../../admin/topics/retention.js'
 import { counted, grouped, localTime, size } from '../../format.js'
 import { time } from '../arguments.js'
@@ -57,8 +59,18 @@ export async function confirmAndPurge(
   )
 }
 
-function waitingText({ delayed, retries, isPartial }: WaitingCopies): string {
-  return `${isPartial ? 'at least ' : ''}${counted(delayed, 'delayed message')} and ${grouped(retries)} ${retries === 1 ? 'retry' : 'retries'}`
+/** Such as "2 delayed messages and 1 retry". */
+export function waitingText({ delayed, retries, isPartial }: WaitingCopies): string {
+  return `${isPartial ? 'at least ' : ''}${counted(delayed, 'delayed message')} and ${countedRetries(retries)}`
+}
+
+export function countedRetries(count: number): string {
+  return `${grouped(count)} ${count === 1 ? 'retry' : 'retries'}`
+}
+
+/** The delayed messages and retries of a topic. Undefined if it has none, or a broker does not count them. */
+export async function waitingFor(admin: Admin, topic: string): Promise<WaitingCopies | undefined> {
+  return (await unlessRefused(admin.topics.purge(topic, { before: LAST_DATE_MS, dryRun: true })))?.waiting
 }
 
 /** Such as "3 messages of topic Orders (1 KiB, the oldest from …)". */

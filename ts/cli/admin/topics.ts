@@ -28,7 +28,7 @@ import {
   yesOption
 } from './command.js'
 import type { PurgeFlags } from './purge.js'
-import { confirmAndPurge, withPurgeFlags } from './purge.js'
+import { confirmAndPurge, withPurgeFlags, waitingFor, waitingText } from './purge.js'
 import { changeRetention, retentionOf } from './retention.js'
 
 interface Options extends AdminCommandOptions {
@@ -308,11 +308,13 @@ async function purge(terminal: Terminal, topic: string, flags: PurgeFlags): Prom
 async function remove(terminal: Terminal, topic: string, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
     const { queues } = await admin.topics.stats(topic)
+    const waiting = await waitingFor(admin, topic)
     const messages = queues.reduce((count, { minOffset, maxOffset }) => count + maxOffset.sub(minOffset).toNumber(), 0)
-    await confirm(terminal, `Delete topic ${topic} with ${grouped(messages)} messages?`, options)
+    const also = waiting === undefined ? '' : `, ${waitingText(waiting)}`
+    await confirm(terminal, `Delete topic ${topic} with ${grouped(messages)} messages${also}?`, options)
     await admin.topics.delete(topic, options)
+    terminal.printError(`topic ${topic} was deleted${waiting === undefined ? '' : `, with ${waitingText(waiting)}`}`)
   })
-  terminal.printError(`topic ${topic} was deleted`)
 }
 
 /** Which brokers the options `--cluster` and `--broker` mean. */
