@@ -35,7 +35,11 @@ pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), 
 /// confirmed.
 pub fn groups(core: &Arc<Core>, groups: &[String], clean_offsets: bool, then: Written) -> Result<(), Refusal> {
     check_names(groups, "group name")?;
-    check_may_delete(core)?;
+    if clean_offsets {
+        check_may_delete(core)?;
+    } else {
+        core.writer.check_confirmable()?;
+    }
     let edit = Edit::begin(core, groups.iter().cloned().map(Item::Group))?;
     remove_groups(core, groups, clean_offsets, || edit.deleted(clean_offsets), then);
     Ok(())

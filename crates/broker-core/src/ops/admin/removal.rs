@@ -88,15 +88,17 @@ fn save_progress(core: &Core) -> Attempt {
     Ok(())
 }
 
-/// Refuses unless this broker can delete now. A master that has not read its open POP checkpoints yet could not discard
-/// them, and would deliver their messages to a new group of the name.
+/// Refuses unless this broker can delete offsets now. A master that has not read its open POP checkpoints yet could not
+/// discard them, and would deliver their messages to a new group of the name.
 pub(super) fn check_may_delete(core: &Core) -> Result<(), Refusal> {
     core.writer.check_confirmable()?;
     core.groups.checkpoints.check_loaded().map_err(|_unloaded| {
-        let broker = &core.meta.config().broker_name;
-        Refusal::not_master(format!(
-            "broker {broker} is starting or stopping, and cannot delete now; retry in a moment"
-        ))
+        let remark = format!(
+            "broker {} is read-only now, as while it starts or stops, and cannot discard the messages in flight of \
+             what is to be deleted; retry in a moment",
+            core.meta.config().broker_name
+        );
+        Refusal::not_master(remark)
     })
 }
 

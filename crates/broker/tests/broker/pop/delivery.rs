@@ -154,6 +154,18 @@ fn a_read_only_broker_refuses_to_delete_a_retry_topic_with_messages_in_flight() 
 }
 
 #[test]
+fn a_broker_deletes_no_offsets_until_it_can_discard_the_messages_in_flight() {
+    let mut scene = read_only_with_a_retry_in_flight();
+    let with_offsets = [("groupName", "CG"), ("cleanOffset", "true")];
+    for (code, fields) in [(DELETE_SUBSCRIPTIONGROUP, &with_offsets[..]), (DELETE_TOPIC_IN_BROKER, &[("topic", "T")])] {
+        let deletion = scene.peer.call(code, fields, &[]);
+        assert!(deletion.remark.contains("read-only now"), "{}: {}", deletion.code, deletion.remark);
+    }
+    scene.server.broker.set_writable(true).unwrap();
+    scene.succeed(DELETE_SUBSCRIPTIONGROUP, &with_offsets, "");
+}
+
+#[test]
 fn a_group_that_a_read_only_broker_deletes_without_its_offsets_keeps_its_retries_in_flight() {
     let mut scene = read_only_with_a_retry_in_flight();
     scene.succeed(DELETE_SUBSCRIPTIONGROUP, &[("groupName", "CG")], "");
