@@ -39,9 +39,6 @@ pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) ->
     for position in positions.into_iter().rev() {
         let Some(record) = by_offset(core, position)? else { continue };
         let (message, _) = decode_record(&record, false).map_err(Refusal::system_error)?;
-        if core.store.is_deleted(Origin::of(&message).place, position) {
-            continue;
-        }
         bytes += record.len();
         if bytes > MAX_RESPONSE_BYTES && !copies.is_empty() {
             break;
