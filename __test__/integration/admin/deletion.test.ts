@@ -104,12 +104,13 @@ function mentions(text: string, name: string): boolean {
   return new RegExp(`${name}(?!_2)`).test(text)
 }
 
-/** The files have to know the deletion itself, and a new topic or group of the name. */
+/** These files have to know the deletion itself, and a new topic or group of the name. */
+const MAY_NAME_IT = /^(deletedTopics|topicCutoffs|topics|subscriptionGroup)\.json$|\.(bak|tmp)$/
+
 function filesWith({ dataDir }: Site, name: string): string[] {
   const directory = join(dataDir, 'config')
-  const isTable = (file: string) => !/^(deletedTopics|topics|subscriptionGroup)\.json$|\.(bak|tmp)$/.test(file)
   return readdirSync(directory).filter(
-    file => isTable(file) && mentions(readFileSync(join(directory, file), 'latin1'), name)
+    file => !MAY_NAME_IT.test(file) && mentions(readFileSync(join(directory, file), 'latin1'), name)
   )
 }
 
@@ -264,7 +265,9 @@ describe('a deleted topic or group leaves no trace', { concurrency: true }, () =
     const site = { nameServerAddress: cluster.nameServerAddress, dataDir: former.dataDir, admin, sent: new Map() }
     await fill(site)
     const slaves = cluster.nodes.filter(node => node !== former).map(({ dataDir }) => ({ ...site, dataDir }))
-    await until('the slaves count the timer', () => slaves.every(it => filesWith(it, DOOMED).includes('timermetrics')))
+    await until('the slaves count the timer', () =>
+      slaves.every(slave => filesWith(slave, DOOMED).includes('timermetrics'))
+    )
     await deleteAndCreate(site)
     await former.stop()
     const promoted = { ...site, dataDir: (await cluster.master()).dataDir }
@@ -301,7 +304,7 @@ describe('what waits for a deleted topic', () => {
 
 describe('the retries that a deleted group has kept', { concurrency: true }, () => {
   for (const offsets of [true, false]) {
-    it(`outlive the group whose retry topic has the same name, ${offsets ? 'with' : 'without'} its offsets`, async () => {
+    it(`outlive a group with the same retry topic, ${offsets ? 'with' : 'without'} its offsets`, async () => {
       await using setup = await setUp(['mail'])
       await setup.leavePopRetry('shop', 'mail', 'letter')
       await setup.admin.groups.delete('shop')

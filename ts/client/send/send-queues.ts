@@ -6,7 +6,7 @@ import { IdleMap, type IdleRules } from '../idle-map.js'
 /** The send queues of a producer. */
 export class SendQueues {
   readonly #retryTimer: RetryTimer
-  /** A broker may still know the last number of a send queue that was forgotten, so new ones begin above all of those. */
+  /** A broker may still know the last number of a send queue that was forgotten, so new ones begin above it. */
   #firstNumber = 1
   readonly #rules: IdleRules<SendQueue> = {
     keeps: sendQueue => !isEmpty(sendQueue),

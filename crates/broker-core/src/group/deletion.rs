@@ -51,7 +51,7 @@ impl Holder for Groups {
                 if is_decided_here {
                     self.forget_topic(topic);
                 }
-                // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the name.
+                // Waiting consumers learn that their queues are gone, and start over in a new topic of the name.
                 writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
             }
         }
@@ -93,7 +93,8 @@ impl Groups {
         topics.iter().filter(is_popped).filter(is_released).filter_map(|topic| self.release(group, topic)).collect()
     }
 
-    /// Refuses to delete a retry topic in which a group has POP retries left, unless their topic is among `all` that go.
+    /// Refuses to delete a retry topic in which a group has POP retries left, unless their topic is among `all` that
+    /// go.
     ///
     /// Those that a deleted group has kept count only if the topic has served a group of its own name too. The request
     /// is then a part of that other group's deletion. Otherwise somebody has chosen this very topic.
@@ -171,8 +172,8 @@ impl Groups {
         None
     }
 
-    /// Whether a topic also has the retries of a group of its own name: one that exists, or one that was deleted without
-    /// its offsets and has some left.
+    /// Whether a topic also has the retries of a group of its own name: one that exists, or one that was deleted
+    /// without its offsets and has some left.
     fn serves_pulls(&self, topic: &Topic) -> bool {
         let (meta, name) = (&self.writer.meta, topic.name());
         let Some(owner) = names::pull_owner(name) else { return false };

@@ -1,4 +1,5 @@
-//! Deleted topics on the write path. Their waiting messages outlive them, and must not count for a new topic of the name.
+//! Deleted topics on the write path. Their waiting messages outlive them, and must not count for a new topic of the
+//! name.
 
 use std::sync::Arc;
 

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::persist::config_file::ConfigFile;
 use crate::persist::snapshot::Snapshot;
 
-/// The timers of a deleted topic stay in the wheel until they are due. They are counted under this name, so that the sum
-/// of the counts still shows whether those fit the wheel.
+/// The timers of a deleted topic stay in the wheel until they are due. They are counted under this name, so that the
+/// sum of the counts still shows whether those fit the wheel.
 pub(crate) const OF_DELETED: &str = "";
 
 /// The contents of the file.

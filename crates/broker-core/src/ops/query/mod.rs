@@ -51,8 +51,8 @@ pub fn by_key(
     Ok(Found { records, header })
 }
 
-/// The record that begins at a commit log offset, if one does and its message was neither removed nor deleted. The caller checks the permission with
-/// [`visit_record`](super::access::visit_record).
+/// The record that begins at a commit log offset, if one does and its message was neither removed nor deleted. The
+/// caller checks the permission with [`visit_record`](super::access::visit_record).
 pub fn by_offset(core: &Core, offset: i64) -> Result<Option<Vec<u8>>, Refusal> {
     let mut record = Vec::new();
     check_may_read(&core.store, offset)?;
