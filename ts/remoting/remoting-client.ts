@@ -430,6 +430,9 @@ export class RemotingClient {
     timers.clearInterval(this.#keepAlive)
     this.#keepAlive = undefined
     this.#channels.clear()
+    // The I/O thread may be just about to queue the outcome of a request, and nobody would fetch that any more.
+    for (const pending of this.#takeAll())
+      pending.onFailed(ALL_ENTRIES, new ClientStateError('the client was shut down'))
   }
 
   #withCommon<T extends RemotingRequest | PullRequest>(request: T): T {
@@ -488,6 +491,10 @@ export class RemotingClient {
     this.#freeTokens.push(token)
     this.#pendingCount--
     return pending
+  }
+
+  #takeAll(): RequestWaiter[] {
+    return this.#calls.flatMap((_, token) => this.#take(token) ?? [])
   }
 
   #takeIfEnded(token: number, waiter: RequestWaiter | undefined): void {
@@ -615,7 +622,7 @@ export class RemotingClient {
 
   /** A panic may have lost any request or the timer of all, so it counts as the loss of every connection. */
   #replaceNative(panic: Error): void {
-    const lost = this.#calls.map((_, token) => this.#take(token))
+    const lost = this.#takeAll()
     const reason = `the client's I/O failed: ${panic.message}`
     if (!this.#closed) {
       this.#native.close()
@@ -633,7 +640,7 @@ export class RemotingClient {
       }
       this.#byIndex.forEach(({ address }) => this.#onClosed(address, reason))
     }
-    for (const pending of lost) pending?.onFailed(ALL_ENTRIES, new ConnectionError(reason, '', { cause: panic }))
+    for (const pending of lost) pending.onFailed(ALL_ENTRIES, new ConnectionError(reason, '', { cause: panic }))
   }
 
   #onClosed(address: string, reason: string): void {

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
-import { AbortedError } from '../../../ts/errors.js'
-import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
+import { AbortedError, ClientStateError } from '../../../ts/errors.js'
+import { NativeChannels, type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { Compressor } from '../../../ts/message/compressor.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeServer, reply } from '../../support/fakes/fake-server.js'
+import { until } from '../../support/until.js'
 import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
 
 class Client extends RemotingClient {
@@ -306,3 +307,14 @@ for (const serializeType of ['JSON', 'ROCKETMQ'] as const) {
     assert.deepEqual([sent?.code, sent?.flag, sent?.extFields['b']], [310, 2, 'Logs'])
   })
 }
+
+test('a request is rejected by the close even if its outcome arrives a moment too late', async t => {
+  await using server = await FakeServer.start(() => undefined)
+  const client = new RemotingClient()
+  let outcome: unknown
+  client.invoke(server.address, { code: RequestCode.HEART_BEAT }, LONG).catch((error: unknown) => (outcome = error))
+  // This is what the close finds while the I/O thread is between its table of requests and its queue of outcomes.
+  t.mock.method(NativeChannels.prototype, 'fetch', () => 0)
+  await client.close()
+  assert.ok((await until('it is rejected', () => outcome, { timeoutMs: 5_000 })) instanceof ClientStateError)
+})
