@@ -260,7 +260,11 @@ fn an_outdated_checkpoint_at_most_repeats_messages() {
 fn verify_finds_a_damaged_index_and_rebuild_repairs_it() {
     let (scene, disk) = aged();
     let indexes = Vec::from_iter(STATES.iter().filter_map(|state| Some(Path::new("/store").join(state.index?))));
-    indexes.iter().for_each(|index| disk.corrupt(&index.join(format!("{:020}", 1)), 0, 1).unwrap());
+    for index in &indexes {
+        let names = disk.read_dir(index).unwrap().into_iter().map(|entry| entry.name.into_string().unwrap());
+        let first_run = names.filter(|name| name.parse::<u64>().is_ok()).min().unwrap();
+        disk.corrupt(&index.join(first_run), 0, 1).unwrap();
+    }
     assert_eq!(faults(&disk.process()), indexes);
     repair(&scene, &disk.process()).unwrap();
     assert!(faults(&disk.process()).is_empty());
