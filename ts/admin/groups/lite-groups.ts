@@ -81,7 +81,8 @@ export async function readLiteLag(
         lastTimestamp: 0
       }
   const oldestAgeMs = row.lag.gt(0) ? oldestDueAgeMs(info) : undefined
-  return { ...row, lite: true, ...(oldestAgeMs !== undefined && { oldestAgeMs }) }
+  const expired = info.members['expiredCount'] === undefined ? undefined : info.long('expiredCount')
+  return { ...row, lite: true, ...(oldestAgeMs !== undefined && { oldestAgeMs }), ...(expired && { expired }) }
 }
 
 /** Our broker adds `earliestDueTimestamp` while lite topics wait there. It leaves those out, and is -1 if all wait. */

@@ -21,7 +21,7 @@ impl Groups {
         self.gaps.forget(|deleted, _| deleted == group);
         self.crashes.forget(|deleted, _| deleted == group);
         self.deferred.forget(|deleted| deleted == group);
-        self.writer.lite.delete_group(group);
+        self.writer.lite.delete_group(group, clean_offsets);
         if self.writer.lite.is_active() {
             // Its service repeats and reports a failure.
             let _ = self.writer.lite.serve(|state| self.writer.log_lite(state));

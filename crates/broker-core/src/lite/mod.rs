@@ -17,6 +17,7 @@ pub(crate) mod reading;
 pub(crate) mod starts;
 pub(crate) mod state;
 pub(crate) mod topic;
+mod unread;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -186,10 +187,15 @@ impl Lite {
         next.saturating_sub(connection_uptime).max(DEADLINE_CHECK)
     }
 
-    /// Forgets a group's offsets and subscriptions, which is logged later.
-    pub(crate) fn delete_group(&self, group: &str) {
+    /// Forgets a group's members, and its offsets if `clean_offsets`, which is logged later. As with POP, its leases,
+    /// waits and attempts stay if its offsets do.
+    pub(crate) fn delete_group(&self, group: &str, clean_offsets: bool) {
         let mut state = self.state.lock();
-        state.delete_group(group);
+        if clean_offsets {
+            state.delete_group(group);
+        } else {
+            state.remove_members(group);
+        }
         self.publish(&mut state);
     }
 }

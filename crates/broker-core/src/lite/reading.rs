@@ -177,11 +177,12 @@ impl LiteReader<'_> {
         // A slave's cutoff may go back.
         if self.lite.serving_since().is_some()
             && let state = &mut *self.lite.state.lock()
-            && let Some(topic) = state.parent(self.parent).0.topics.get_mut(self.name)
-            && topic.span.first_position == self.span.first_position
-            && first < topic.span.next
+            && let Some(span) = state.span(self.parent, self.name)
+            && span.first_position == self.span.first_position
+            && first < span.next
         {
-            (topic.span.first, topic.span.first_position) = (first, start);
+            let (parent, _) = state.parent(self.parent);
+            parent.raise_start(self.name, first, start, |group| self.lite.meta.groups.is_wildcard(group));
         }
         (self.span.first, self.span.first_position) = (first, start);
         Ok(first)

@@ -51,6 +51,27 @@ impl Parent {
         self.readers.contains_key(name) || self.groups.values().any(|group| group.wants(name))
     }
 
+    fn has_offsets_of(&self, group: &str) -> bool {
+        let Some(group) = self.groups.get(group) else { return false };
+        self.topics.values().any(|topic| topic.offset(group.number).is_some())
+    }
+
+    /// Notes that retention has taken the messages of a name before the offset `first`, and before a position.
+    ///
+    /// A group that wants the name and has no offset in it gets one at the former start. Otherwise it would begin at
+    /// the new one, and nothing would report the messages that it has missed.
+    pub(super) fn raise_start(&mut self, name: &str, first: i64, position: i64, is_wildcard: impl Fn(&str) -> bool) {
+        let Some(topic) = self.topics.get_mut(name) else { return };
+        for (group_name, group) in &mut self.groups {
+            let has_missed = topic.offset(group.number).is_none() && topic.span.first < first;
+            if has_missed && (group.wants(name) || is_wildcard(group_name)) {
+                topic.set_offset(group.number, topic.span.first);
+                group.unlogged.insert(name.into());
+            }
+        }
+        (topic.span.first, topic.span.first_position) = (first, position);
+    }
+
     /// Moves a group, which is logged later.
     pub(crate) fn commit(&mut self, group: &str, name: &SmolStr, offset: i64) {
         if let Some((group, topic)) = self.groups.get_mut(group).zip(self.topics.get_mut(&**name)) {
@@ -262,6 +283,29 @@ impl State {
         }
     }
 
+    /// Removes all members of a group with their subscriptions.
+    pub(super) fn remove_members(&mut self, group: &str) {
+        let mut members = Vec::new();
+        for (parent, Parent { groups, .. }) in &self.parents {
+            let Some(of_group) = groups.get(group) else { continue };
+            members.extend(of_group.members.keys().map(|client| (parent.clone(), client.clone())));
+        }
+        for (parent, client) in members {
+            self.remove_member(MemberId { parent: &parent, group, client: &client });
+        }
+    }
+
+    /// Removes the groups that were deleted without their offsets, once the lite topics with those offsets are gone.
+    pub(crate) fn drop_unused_groups(&mut self, exists: impl Fn(&str) -> bool) {
+        let groups = self.parents.values().flat_map(|parent| parent.groups.keys());
+        let deleted: Vec<_> = groups.filter(|group| !exists(group)).cloned().collect();
+        for group in deleted {
+            if !self.parents.values().any(|parent| parent.has_offsets_of(&group)) {
+                self.delete_group(&group);
+            }
+        }
+    }
+
     pub(crate) fn expire(&mut self, parent: &str, names: &[SmolStr], log_end: i64) {
         self.change(names, |names| Entry::Expired { parent: parent.into(), at: log_end, names });
     }
@@ -391,5 +435,19 @@ mod tests {
         state.remove_member(member("Left"));
         state.drop_unused_parents();
         assert_eq!(state.parents.keys().collect::<Vec<_>>(), ["Filled", "Read", "Followed"]);
+    }
+
+    #[test]
+    fn a_deleted_group_stays_only_while_it_has_an_offset() {
+        let mut state = State::default();
+        let (parent, called) = state.parent("P");
+        parent.insert("a", Span::of(0, 0));
+        parent.seek("Kept", &"a".into(), 1, called);
+        parent.group("New");
+        state.drop_unused_groups(|group| group == "New");
+        assert_eq!(state.groups().count(), 2);
+        state.expire("P", &["a".into()], 1);
+        state.drop_unused_groups(|group| group == "New");
+        assert_eq!(state.parents["P"].groups.keys().collect::<Vec<_>>(), ["New"]);
     }
 }

@@ -57,6 +57,11 @@ impl LiteTopic {
         self.offsets.iter().map(|(number, _)| *number)
     }
 
+    /// The offset of the group that is furthest behind, among those that have one.
+    pub(super) fn lowest_offset(&self) -> Option<i64> {
+        self.offsets.iter().map(|(_, offset)| *offset).min()
+    }
+
     pub(crate) fn offset_count(&self) -> usize {
         self.offsets.len()
     }

@@ -146,6 +146,11 @@ impl SubscriptionGroupManager {
         self.table.read().iter().filter_map(with_parent).collect()
     }
 
+    /// Whether a group gets all lite topics of its parent.
+    pub(crate) fn is_wildcard(&self, group: &str) -> bool {
+        self.get(group).is_some_and(|config| LiteGroup::of(&config).is_some_and(|lite| lite.is_wildcard()))
+    }
+
     /// Group and topic of each entry with forbidden permissions.
     pub(crate) fn forbidden_pairs(&self) -> Vec<(String, String)> {
         let forbidden = self.forbidden.load();

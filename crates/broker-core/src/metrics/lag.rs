@@ -98,10 +98,11 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
     let known = core.meta.topics.select(&topic)?;
     let now_ms = core.clock.now_ms();
     let mut all = Lag { group, topic, lag: 0, lag_ms: 0, inflight: 0, ready: 0, queueing_ms: 0, expired: 0 };
-    if let Some(Progress { lag, in_flight, postponed, oldest_ms, oldest_due_ms, .. }) = lite {
+    if let Some(Progress { lag, in_flight, postponed, expired, oldest_ms, oldest_due_ms, .. }) = lite {
         let age_ms = |stored_ms: Option<i64>| stored_ms.map_or(0, |stored_ms| now_ms - stored_ms);
         let (lag_ms, queueing_ms) = (age_ms(oldest_ms), age_ms(oldest_due_ms));
-        return Some(Lag { lag, lag_ms, inflight: in_flight, ready: lag - in_flight - postponed, queueing_ms, ..all });
+        let ready = lag - in_flight - postponed;
+        return Some(Lag { lag, lag_ms, inflight: in_flight, ready, queueing_ms, expired, ..all });
     }
     for queue in core.store.queues_of(&all.topic) {
         let queue_id = queue.queue_id();

@@ -25,6 +25,8 @@ use crate::meta::topic::Topic;
 
 /// Names in one response.
 pub const MAX_LISTED: usize = 10_000;
+/// In how many names one measurement looks for the end of the expired messages. A master remembers what it has found.
+const MAX_SEARCHED: usize = 1_024;
 
 fn parent_topic(core: &Core, parent: &str) -> Result<Arc<Topic>, Refusal> {
     let topic = core.meta.topics.find(parent)?;
@@ -109,6 +111,8 @@ pub(super) struct Progress {
     pub(super) in_flight: i64,
     /// The lag of the names that wait after a hand-back, which no member could take.
     pub(super) postponed: i64,
+    /// The unconsumed messages that retention has deleted, and that no pop has passed yet. They are not in the lag.
+    pub(super) expired: i64,
     /// Store time of the oldest unconsumed message, among the names whose last messages are the oldest.
     pub(super) oldest_ms: Option<i64>,
     /// The same without the names that wait after a hand-back.
@@ -122,18 +126,24 @@ struct Tally {
     largest: Least<(Reverse<i64>, Lagging)>,
     oldest_due: Least<(i64, Lagging)>,
     oldest_postponed: Least<(i64, Lagging)>,
+    /// The names that begin before the readable part of the parent, and whether they wait after a hand-back.
+    partly_expired: Least<(i64, Lagging, bool)>,
 }
 
 impl Tally {
     /// It keeps `count` names for each of its lists.
     fn new(viewer: Viewer, count: usize) -> Self {
         let (oldest_due, oldest_postponed) = (Least::new(count.max(16)), Least::new(count.max(16)));
-        Self { viewer, progress: Progress::default(), largest: Least::new(count), oldest_due, oldest_postponed }
+        let (largest, partly_expired) = (Least::new(count), Least::new(MAX_SEARCHED));
+        Self { viewer, progress: Progress::default(), largest, oldest_due, oldest_postponed, partly_expired }
     }
 
     fn add(&mut self, parent: &Parent, name: &str, topic: &LiteTopic) {
         let (Some(offset), span) = (self.viewer.offset(parent, name, topic), topic.span) else { return };
+        let group = parent.groups.get(&*self.viewer.group);
         self.progress.end += span.next;
+        // A group that has never popped has missed nothing.
+        self.progress.expired += group.map_or(0, |group| offset - topic.start(group.number));
         self.progress.lag += span.next - offset;
         if offset < span.next {
             // The position of the message at the offset would take a read, so it is estimated.
@@ -141,13 +151,40 @@ impl Tally {
             let position = span.first_position + ((span.last_position - span.first_position) as f64 * share) as i64;
             let lagging: Lagging = (name.into(), span.into(), offset);
             self.largest.add((Reverse(span.next - offset), lagging.clone()));
-            if parent.groups.get(&*self.viewer.group).is_some_and(|group| group.batches.is_waiting(name)) {
+            let is_waiting = group.is_some_and(|group| group.batches.is_waiting(name));
+            if span.first_position < self.viewer.start {
+                self.partly_expired.add((position, lagging.clone(), is_waiting));
+            }
+            if is_waiting {
                 self.progress.postponed += span.next - offset;
                 self.oldest_postponed.add((position, lagging));
             } else {
                 self.oldest_due.add((position, lagging));
             }
         }
+    }
+
+    /// Takes the messages out of the lag that have expired at the start of their names, which only a read shows.
+    fn find_expired(&mut self, core: &Core, parent: &str) -> Result<(), Refusal> {
+        let lite = &core.writer.lite;
+        let has_popped =
+            lite.view(|state| state.parents.get(parent).is_some_and(|it| it.groups.contains_key(&*self.viewer.group)));
+        for (_, (name, span, offset), is_waiting) in self.partly_expired.heap.drain() {
+            let mut reader = lite.reader(parent, &name, span.into());
+            // That is one read, and the search takes many.
+            if reader.stamp(offset)?.is_some() {
+                continue;
+            }
+            let count = (reader.min_offset()? - offset).max(0);
+            self.progress.lag -= count;
+            if is_waiting {
+                self.progress.postponed -= count;
+            }
+            if has_popped {
+                self.progress.expired += count;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -184,8 +221,10 @@ fn measure(core: &Core, viewer: Viewer, parent: &str, count: usize) -> Result<(P
 }
 
 /// Adds what is in flight, and the times, which take reads.
-fn complete(core: &Core, tally: Tally, parent: &str) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
-    let (count, Tally { viewer, mut progress, largest, oldest_due, oldest_postponed }) = (tally.largest.limit, tally);
+fn complete(core: &Core, mut tally: Tally, parent: &str) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
+    tally.find_expired(core, parent)?;
+    let Tally { viewer, mut progress, largest, oldest_due, oldest_postponed, .. } = tally;
+    let count = largest.limit;
     let in_flight = |group: &Group| group.batches.leased_messages();
     let in_flight = core.writer.lite.view(|state| state.parents.get(parent)?.groups.get(&*viewer.group).map(in_flight));
     progress.in_flight = (in_flight.unwrap_or(0) as i64).min(progress.lag - progress.postponed);
@@ -361,6 +400,9 @@ pub fn of_group(core: &Core, group: &str, name: Option<&str>, count: usize) -> R
         (info["totalLagCount"], info["earliestUnconsumedTimestamp"]) =
             (progress.lag.into(), progress.oldest_ms.unwrap_or(-1).into());
         (info["lagCountTopK"], info["lagTimestampTopK"]) = (json!(largest), json!(oldest));
+        if progress.expired > 0 {
+            info["expiredCount"] = progress.expired.into();
+        }
         if progress.postponed > 0 {
             info["earliestDueTimestamp"] = progress.oldest_due_ms.unwrap_or(-1).into();
         }

@@ -10,7 +10,7 @@ use rocketmq_broker_core::metrics::lite::{self, Listing};
 use rocketmq_broker_core::ops::backlog::check_may_block;
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, dispatch_again, subscribe};
 use rocketmq_broker_core::ops::lite::pop::{Pace, Popper, pop_or_hold};
-use rocketmq_broker_core::ops::pop::hold::OnPopped;
+use rocketmq_broker_core::ops::pop::hold::{OnPopped, end_held_pops};
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::header::{PopLiteMessageRequestHeader, PopMessageResponseHeader};
@@ -117,6 +117,9 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         reports_gaps: fields.reports_gaps == Some(true),
         handled: None,
     };
+    if fields.ends_held == Some(true) {
+        end_held_pops(core, &pop);
+    }
     let later = || -> OnPopped {
         let connection = Arc::clone(connection);
         Box::new(move |result, records| {

@@ -76,6 +76,8 @@ headers! {
         reports_gaps: Option<bool> = "reportsGaps",
         /// As in [`PopMessageRequestHeader`].
         renews: Option<bool> = "renews",
+        /// As in [`PopMessageRequestHeader`].
+        ends_held: Option<bool> = "endsHeld",
     }
 
     /// Request header of NOTIFY_UNSUBSCRIBE_LITE (200073), `NotifyUnsubscribeLiteRequestHeader.java`.

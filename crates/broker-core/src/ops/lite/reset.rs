@@ -10,7 +10,6 @@ use smol_str::SmolStr;
 use super::members::check_binding;
 use crate::context::Core;
 use crate::error::store_error;
-use crate::meta::lite::LiteGroup;
 use crate::ops::send::check::no_such_group;
 
 /// Returns the sum of the new offsets as that of queue 0, as the group's progress has it. Blocks.
@@ -31,7 +30,7 @@ pub(crate) fn reset(
         ..0 => core.store.max_physical_offset(),
         time_ms => core.store.position_at(parent, time_ms).map_err(store_error)?,
     };
-    let (is_wildcard, mut spans) = (LiteGroup::of(&config).is_some_and(|lite| lite.is_wildcard()), Vec::new());
+    let (is_wildcard, mut spans) = (core.meta.groups.is_wildcard(group), Vec::new());
     lite.pass(parent, |of_parent, range| {
         let of_group = of_parent.groups.get(group);
         let topics = of_parent.topics[range].iter();

@@ -15,7 +15,7 @@ use crate::event::BrokerEvent;
 use crate::group::gaps::Gap;
 use crate::lite::state::{Parent, State};
 use crate::lite::topic::Span;
-use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
+use crate::meta::lite::{MemberId, expiration_minutes};
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
 
@@ -43,6 +43,7 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
         if now >= *expired_at.get_or_insert(now) + Duration::from_millis(core.meta.config().lite_ttl_check_interval) {
             let is_settled = now - since >= Duration::from_millis(core.meta.config().min_lite_ttl);
             parents(&core).iter().try_for_each(|parent| expire(&core, parent, is_settled))?;
+            core.writer.lite.serve(|state| state.drop_unused_groups(|group| core.meta.groups.get(group).is_some()))?;
             expired_at = Some(now);
         }
         if now >= members_checked_at + MEMBER_CHECK {
@@ -166,10 +167,7 @@ fn expire(core: &Core, parent: &str, is_settled: bool) -> Result<(), Refusal> {
     let position = core.store.readable_from(parent).max(if is_settled { idle_before(core, parent)? } else { 0 });
     let names = if position > 0 { names_before(core, parent, position) } else { Vec::new() };
     let bound = core.meta.groups.lite_groups().into_iter().filter(|(_, own)| !names.is_empty() && own == parent);
-    let is_wildcard = |group: &str| {
-        core.meta.groups.get(group).is_some_and(|it| LiteGroup::of(&it).is_some_and(|it| it.is_wildcard()))
-    };
-    let bound: Vec<_> = bound.map(|(group, _)| (is_wildcard(&group), group)).collect();
+    let bound: Vec<_> = bound.map(|(group, _)| (core.meta.groups.is_wildcard(&group), group)).collect();
     let mut unread = BTreeMap::new();
     let outcome = names.chunks(1_024).try_for_each(|names| {
         core.writer.lite.serve(|state| {
