@@ -18,8 +18,8 @@ export interface LiteTopicContext {
    * On Apache's broker and earlier releases the member waits itself, and fetches no more while 10,000 messages or 64
    * MiB wait in it.
    *
-   * @param ms from 0 to 43200000 (12 hours)
-   * @throws InvalidArgumentError
+   * @param ms the wait in milliseconds. Like a back-off, it is cut to three days
+   * @throws InvalidArgumentError if `ms` is negative or not a number
    */
   suspend(ms: number): void
 }

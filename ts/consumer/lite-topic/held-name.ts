@@ -8,8 +8,6 @@ import { OVERRUN_MS } from './turn-size.js'
 const MAX_OWN_WAIT_MS = 1_000
 /** For how long a turn with waits may last, with its calls. Waits of 0 ms would otherwise never end it. */
 const MAX_TURN_MS = 2 * MAX_OWN_WAIT_MS
-/** The longest invisible time that the broker takes: three days. A longer back-off is cut to it. */
-const MAX_BROKER_WAIT_MS = 3 * 24 * 3_600_000
 
 /** One turn of a lite topic: its unfinished messages, and the time that it has used. */
 export class HeldName extends PoppedMessages {
@@ -34,6 +32,10 @@ export class HeldName extends PoppedMessages {
   /** The time since its first call began, in milliseconds. */
   get spentMs(): number {
     return this.#firstCallMs === undefined ? 0 : timers.now() - this.#firstCallMs
+  }
+
+  get hasStarted(): boolean {
+    return this.#firstCallMs !== undefined
   }
 
   get canHandBack(): boolean {
@@ -69,7 +71,7 @@ export class HeldName extends PoppedMessages {
     this.#waitedMs += ms
     const isForBroker = this.dropped || this.#isLimited || this.#waitedMs > MAX_OWN_WAIT_MS
     if (!this.#canHandBack || !isForBroker) return 'member'
-    this.#brokerWaitMs = Math.min(Math.ceil(ms), MAX_BROKER_WAIT_MS)
+    this.#brokerWaitMs = Math.ceil(ms)
     return 'broker'
   }
 

@@ -11,6 +11,7 @@ import type { RemotingCommand, RemotingRequest } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import { reportGaps } from '../pop/gaps.js'
+import { MAX_WAIT_MS } from '../pop/leases.js'
 import { LONG_POLL_MARGIN_MS, timesOf } from '../pop/requests.js'
 import type { Batch } from './batch.js'
 import { batchesOf, takesTurns } from './batch.js'
@@ -43,6 +44,10 @@ export interface LinkOwner {
   readonly popSize: PopSize
   /** How many messages of one lite topic make a turn. */
   readonly turnSize: number
+  /** The only link that may pop now. Undefined while all may. */
+  readonly nextInLine: Link | undefined
+  /** A pop of this link has ended, and its messages were passed on. */
+  popped(link: Link): void
   /** Returns a batch to the broker, without using an attempt. */
   handBack(batch: Batch): void
   /** Holds the batch at once, and resolves when it has passed it on. */
@@ -62,14 +67,23 @@ export class Link {
   #syncedMs = -Infinity
   #lacksNames = false
   /** What the last response has said; see {@link takesTurns}. */
-  #takesTurns = false
-  #isPopping = false
+  #takesTurns: boolean | undefined
+  /** When the pop began that is in flight, or after which it pauses. */
+  #poppingSinceMs: number | undefined
+  /** Whether the broker may be holding that pop, and has not been asked to end it. */
+  #isHeld = false
   #isStopped = false
   #timer: NodeJS.Timeout | undefined
 
   constructor(owner: LinkOwner, brokerName: string) {
     this.#owner = owner
     this.brokerName = brokerName
+  }
+
+  /** Whether its broker has failed, or has not responded for so long that no free worker should wait for it. */
+  get isSilent(): boolean {
+    if (this.#poppingSinceMs === undefined) return false
+    return this.error !== undefined || timers.now() - this.#poppingSinceMs > MAX_WAIT_MS
   }
 
   /** Sends a change, and rejects if the broker refuses it. If the broker is unavailable, it resolves and sends the change later. */
@@ -112,11 +126,25 @@ export class Link {
     }
   }
 
-  /** Starts a pop, unless one is in flight or the member has enough to do. */
+  /** Starts a pop, unless one is in flight, the member has enough to do, or it is another link's turn. */
   pop(): void {
-    if (this.#isPopping || this.#isStopped || this.#owner.wantedNames === 0) return
-    this.#isPopping = true
-    void this.#popOnce()
+    if (this.#poppingSinceMs !== undefined || this.#isStopped || this.#owner.wantedNames === 0) return
+    const { nextInLine } = this.#owner
+    if (nextInLine !== undefined && nextInLine !== this) return
+    this.#poppingSinceMs = timers.now()
+    // Other links wait for the one in line. And the first response has to show whether the broker can end a long poll.
+    const isLongPoll = nextInLine === undefined && this.#takesTurns !== undefined
+    void this.#popOnce(isLongPoll ? POLL_MS : 0)
+  }
+
+  /** Ends the long poll, so that it takes nothing that another member could start. Apache's broker cannot do that. */
+  cancel(): void {
+    if (!this.#isHeld || this.#takesTurns !== true) return
+    this.#isHeld = false
+    const extFields = { ...this.#popFields(), maxMsgNum: 0, pollTime: 0, endsHeld: true }
+    const { mqClientApiTimeout } = this.#owner.member.config
+    // The long poll reports a broker that fails, and whatever it still takes is handed back.
+    this.#invoke({ code: RequestCode.POP_LITE_MESSAGE, extFields }, mqClientApiTimeout).catch(() => undefined)
   }
 
   stop(): void {
@@ -130,14 +158,14 @@ export class Link {
     await this.#flush(() => ({ action: 'COMPLETE_REMOVE', names: [] }))
   }
 
-  async #popOnce(): Promise<void> {
+  async #popOnce(pollMs: number): Promise<void> {
     const startMs = timers.now()
     let found = false
     try {
       if (this.error !== undefined || this.#lacksNames) await this.sync()
       this.#lacksNames = false
       this.error = undefined
-      if (!this.#isStopped) found = await this.#receive()
+      if (!this.#isStopped) found = await this.#receive(pollMs)
     } catch (error) {
       // The broker has lost the subscriptions, or has not got them yet. The next pop sends them first.
       if (error instanceof BrokerError && error.responseCode === ResponseCode.SUBSCRIPTION_NOT_EXIST)
@@ -145,11 +173,14 @@ export class Link {
       else this.#failed(error)
     }
     const again = (): void => {
-      this.#isPopping = false
+      this.#poppingSinceMs = undefined
       this.pop()
     }
     if (this.#isStopped) return
-    if (found || (this.error === undefined && timers.now() - startMs >= this.#pause.ms)) {
+    this.#owner.popped(this)
+    // The pause keeps a member from spinning at a broker that refuses its pops, or does not hold them.
+    const endedEarly = (pollMs > 0 || this.#lacksNames) && timers.now() - startMs < this.#pause.ms
+    if (found || (this.error === undefined && !endedEarly)) {
       this.#pause.reset()
       return again()
     }
@@ -157,9 +188,24 @@ export class Link {
     if (this.error !== undefined) this.#pause.grow()
   }
 
-  async #receive(): Promise<boolean> {
+  /** What every pop of this member has. */
+  #popFields() {
+    const { member, topic } = this.#owner
+    const { consumerGroup, invisibleTimeMs: invisibleTime } = member.config
+    // The broker substitutes its own time for `bornTime`.
+    return {
+      clientId: member.instance.clientId,
+      consumerGroup,
+      topic,
+      invisibleTime,
+      bornTime: 0,
+      bname: this.brokerName
+    }
+  }
+
+  async #receive(pollMs: number): Promise<boolean> {
     const { member, topic, popSize, turnSize, wantedNames } = this.#owner
-    const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
+    const { namespace } = member.config
     const { brokerName } = this
     const fetchLimit = member.fetchLimit(topic, brokerName)
     // Other brokers fill a pop from its first lite topic, so there the whole pop is a turn for each free worker. That
@@ -167,26 +213,23 @@ export class Link {
     const maxForTurns = this.#takesTurns ? Infinity : turnSize * Math.max(wantedNames, 1)
     const sentMs = timers.now()
     const extFields = {
-      clientId: member.instance.clientId,
-      consumerGroup,
-      topic,
+      ...this.#popFields(),
       maxMsgNum: Math.min(popSize.countFor(this.#owner.roomBytes), fetchLimit.count, maxForTurns),
-      invisibleTime,
-      pollTime: POLL_MS,
-      // The broker substitutes its own time.
-      bornTime: 0,
+      pollTime: pollMs,
       hasNames: this.#owner.names.size > 0,
       maxNames: wantedNames,
       maxPerName: turnSize,
       runsAhead: true,
       renews: true,
-      reportsGaps: true,
-      bname: brokerName
+      reportsGaps: true
     }
-    const response = await this.#invoke(
-      { code: RequestCode.POP_LITE_MESSAGE, extFields },
-      POLL_MS + LONG_POLL_MARGIN_MS
-    )
+    this.#isHeld = pollMs > 0
+    let response: RemotingCommand
+    try {
+      response = await this.#invoke({ code: RequestCode.POP_LITE_MESSAGE, extFields }, POLL_MS + LONG_POLL_MARGIN_MS)
+    } finally {
+      this.#isHeld = false
+    }
     this.#takesTurns = takesTurns(response)
     reportGaps(member, brokerName, topic, response.extFields['gaps'])
     if (response.body.length === 0) return false
@@ -200,7 +243,7 @@ export class Link {
     // A lite topic's batch cannot be split, so all go back. The next pop asks for as many as fit.
     const fits = inflated?.isComplete === true
     const messages = fits ? admitted : view(viewableRecords(response.body))
-    // Every pop is a long poll. One that was held looks slow, until the next quick response lifts the limit again.
+    // A long poll that was held looks slow, until the next quick response lifts the limit again.
     fetchLimit.record(messages.length, response.body.length, timers.now() - sentMs)
     const times = timesOf(response, brokerName)
     const batches = batchesOf(messages, response, {

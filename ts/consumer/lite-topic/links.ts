@@ -4,6 +4,7 @@ import { coalesced, timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
 import { faultsOf } from '../pop/intake.js'
+import { MAX_WAIT_MS, TICK_MS } from '../pop/leases.js'
 import type { Checkpoint } from '../pop/transport.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
 import type { Batch } from './batch.js'
@@ -33,6 +34,12 @@ export class Links implements Popping, LinkOwner {
   readonly #config: LiteTopicConsumerConfig & ReadingOptions
   readonly #service: LiteService
   readonly #links = new Map<string, Link>()
+  /**
+   * Once a lite topic has gone back for lack of a worker, the links pop one at a time, in this order. Otherwise the
+   * broker that responds first would get every free worker, and the lite topics of the others would always go back.
+   * The line ends when each link has left a worker free.
+   */
+  #line: Link[] = []
   readonly #search: TopicSearch
   /** The subscription changes that were made before the start. */
   #early: Change[] | undefined
@@ -78,7 +85,7 @@ export class Links implements Popping, LinkOwner {
     await Promise.all(early.map(change => this.change(change)))
     await Promise.all(this.all.map(link => this.#firstSync(link)))
     if (this.#isStopped) return
-    this.#timer = timers.setInterval(() => this.#tick(), Math.min(1_000, this.#config.invisibleTimeMs / 8))
+    this.#timer = timers.setInterval(() => this.#tick(), TICK_MS)
     this.update()
   }
 
@@ -107,6 +114,18 @@ export class Links implements Popping, LinkOwner {
 
   get turnSize(): number {
     return this.#service.turnSize.count
+  }
+
+  get nextInLine(): Link | undefined {
+    while (this.#line[0]?.isSilent === true) this.#line.shift()
+    return this.#line[0]
+  }
+
+  popped(link: Link): void {
+    if (link !== this.#line[0]) return
+    if (this.wantedNames > 0) this.#line.shift()
+    else this.#lineUp(this.all.indexOf(link) + 1)
+    this.wake()
   }
 
   /** Every link may have a response on its way. */
@@ -157,7 +176,10 @@ export class Links implements Popping, LinkOwner {
     this.#isStopped = true
     this.#service.leases.stop()
     this.#search.stop()
-    for (const link of this.all) link.stop()
+    for (const link of this.all) {
+      link.cancel()
+      link.stop()
+    }
   }
 
   flush(): Promise<void> {
@@ -188,11 +210,26 @@ export class Links implements Popping, LinkOwner {
   }
 
   #tick(): void {
+    // While all workers are busy, what a long poll takes would wait here and use up the group's limits.
+    if (this.wantedNames === 0) for (const link of this.all) link.cancel()
     this.#service.dropHeldBack()
+    this.#dropWaiting()
     this.#service.leases.renew()
     this.#reportFull()
     this.wake()
     for (const link of this.all) link.tick()
+  }
+
+  #dropWaiting(): void {
+    const [passedOver] = this.#service.dropWaiting(timers.now() - MAX_WAIT_MS)
+    if (passedOver === undefined || this.#line.length > 0) return
+    this.#lineUp(this.all.findIndex(link => link.brokerName === passedOver))
+  }
+
+  /** Puts all links in line, beginning with the one at this index. */
+  #lineUp(first: number): void {
+    const { all } = this
+    this.#line = [...all.slice(first), ...all.slice(0, first)]
   }
 
   #reportFull(): void {
@@ -226,6 +263,7 @@ export class Links implements Popping, LinkOwner {
       if (brokerNames.includes(name)) continue
       link.stop()
       this.#links.delete(name)
+      this.#line = this.#line.filter(other => other !== link)
     }
   }
 

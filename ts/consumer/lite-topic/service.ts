@@ -1,7 +1,6 @@
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
-import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { timeoutOf } from '../listener/call-signals.js'
 import { queueOf } from '../listener/consume-directly.js'
 import type { CallSetup } from '../listener/kinds.js'
@@ -24,9 +23,13 @@ import { TurnSize } from './turn-size.js'
 
 type Context = Required<LiteTopicContext>
 
+/** The longest invisible time that the broker takes: three days. A longer back-off or suspension is cut to it. */
+const MAX_PAUSE_MS = 3 * 24 * 3_600_000
+
 /**
  * Runs the listener, with a serial queue for each lite topic. A lite topic goes back to the broker when it has to wait
- * for long or has overrun its turn. If the broker cannot take it back, it waits here with its leases renewed.
+ * for long, has overrun its turn or finds no worker. If the broker cannot time its wait, it waits here with its leases
+ * renewed.
  */
 export class LiteService extends SerialService<Context> implements Arrivals {
   readonly leases: Leases
@@ -100,6 +103,27 @@ export class LiteService extends SerialService<Context> implements Arrivals {
     }
   }
 
+  /**
+   * Leaves the lite topics that arrived before this time, and still wait for a busy worker, to the other members.
+   *
+   * @returns the names of their brokers
+   */
+  dropWaiting(beforeMs: number): string[] {
+    // With a free worker they only wait for the event loop. Behind a listener that blocks it, the same lite topic would
+    // come first in every pop, and the others would always go back.
+    if (this.idle.length > 0) return []
+    const brokerNames: string[] = []
+    for (const serialQueue of this.waiting.toArray()) {
+      const held = serialQueue.processQueue as HeldName
+      if (held.dropped || held.heldSinceMs >= beforeMs) continue
+      // The broker would have a message run again that only waits to become a dead letter.
+      if (held.hasStarted && this.isDoomed(serialQueue.peek(1)[0]!)) continue
+      this.drop(serialQueue.id!)
+      brokerNames.push(held.messageQueue.brokerName)
+    }
+    return brokerNames
+  }
+
   override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     for (const name of this.#names.keys()) this.drop(name)
     return super.stop(deadlineMs, signal)
@@ -152,7 +176,8 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   }
 
   /** A message that only waits to become a dead letter stays here, because the broker would have it run again. */
-  protected override scheduleAfter(pauseMs: number, serialQueue: SerialQueue): void {
+  protected override scheduleAfter(wantedMs: number, serialQueue: SerialQueue): void {
+    const pauseMs = Math.min(wantedMs, MAX_PAUSE_MS)
     const held = serialQueue.processQueue as HeldName
     const [first] = serialQueue.peek(1)
     const isHandedBack = !this.isDoomed(first!) && held.planWait(pauseMs) === 'broker'
@@ -195,6 +220,6 @@ export class LiteService extends SerialService<Context> implements Arrivals {
 }
 
 function checkSuspension(ms: number): number {
-  if (typeof ms === 'number' && ms >= 0 && ms <= MAX_INVISIBLE_TIME_MS) return ms
-  throw new InvalidArgumentError(`a suspension must last 0 to ${MAX_INVISIBLE_TIME_MS} ms, not ${quoted(ms)}`)
+  if (typeof ms === 'number' && ms >= 0) return ms
+  throw new InvalidArgumentError(`a suspension must last 0 ms or more, not ${quoted(ms)}`)
 }

@@ -17,6 +17,12 @@ import type { Checkpoint, Settling } from './transport.js'
  */
 export const MIN_CHECKPOINT_AGE_MS = 2
 
+/** How often a member renews its leases, and looks for messages that wait for a worker. */
+export const TICK_MS = 200
+
+/** A long poll may return when no worker is free. Its messages go back to the group if they wait this long. */
+export const MAX_WAIT_MS = 1_000
+
 /** An expiry depends on four clock readings, each in whole milliseconds. This covers their rounding. */
 const CLOCK_ROUNDING_MS = 5
 

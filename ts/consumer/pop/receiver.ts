@@ -17,7 +17,7 @@ import { endsWithin } from '../queues/in-flight.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 import { reportGaps } from './gaps.js'
 import { Intake, type OwnFilter } from './intake.js'
-import { Leases } from './leases.js'
+import { Leases, MAX_WAIT_MS, TICK_MS } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
 import type { SharedWorkers } from './portions.js'
 import { portionsOf } from './portions.js'
@@ -39,10 +39,6 @@ const RETRY_TOPIC_POLL_MS = 1_000
 /** Apache's broker ends a long poll up to this much early, and does not hold a shorter one. */
 const EARLY_RETURN_MS = 50
 const MAX_REQUESTS_PER_SOURCE = 4
-/** How often leases are renewed and waiting messages are checked. */
-const TICK_MS = 200
-/** A long poll may return when no worker is free. Its messages go back to the group if they wait this long. */
-const MAX_WAIT_MS = 1_000
 /** At shutdown a long poll gets this long to return. Apache's broker does not end it, and its response may be in flight. */
 const LONG_POLL_GRACE_MS = 100
 
