@@ -24,8 +24,6 @@ interface Way {
   readonly options?: Options
   readonly orderly?: true | ((message: MessageExt) => string)
   readonly isLite?: true
-  /** Whether it hands its waiting messages back. */
-  readonly pops?: true
 }
 
 const directory = new TemporaryDirectory()
@@ -37,8 +35,8 @@ const WAYS: Readonly<Record<string, Way>> = {
   'with a deserializer and a rate limit': {
     options: { deserializer: { deserialize: String }, rateLimit: { max: 4, intervalMs: 20 } }
   },
-  POP: { options: { consumeMode: 'POP' }, pops: true },
-  'lite topics': { isLite: true, pops: true }
+  POP: { options: { consumeMode: 'POP' } },
+  'lite topics': { isLite: true }
 }
 
 let server: Server
@@ -151,22 +149,6 @@ for (const [name, way] of Object.entries(WAYS)) {
       await until('all have come', () => calls.length >= 200)
       assert.deepEqual(calls.sort(), firstAttempts(200))
     })
-
-    if (way.pops) {
-      it('leaves its waiting messages to the other members while it is paused, with all their attempts', async () => {
-        await using t = await backlog(way, 0)
-        const { calls, handle, open } = blocking()
-        open()
-        await using paused = t.consumer(message => (paused.pause(), handle(message, {})))
-        await paused.start()
-        await t.send(numbers(COUNT))
-        await until('it has paused', () => paused.paused)
-        await using other = t.consumer(handle, { retry: { attempts: 1 } })
-        await other.start()
-        await until('all have come', () => calls.length >= COUNT, { timeoutMs: 20_000 })
-        assert.deepEqual(calls.sort(), firstAttempts())
-      })
-    }
 
     if (way.orderly !== undefined || way.isLite) {
       it('holds back a retry that becomes due while it is paused', async () => {

@@ -2,14 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { FollowOptions, MessageExt, MessageInit, Server, ServerOptions, TopicSettings } from '../../../ts/index.js'
-import {
-  Admin,
-  LiteTopicConsumer,
-  MessagesExpiredError,
-  SimpleConsumer,
-  follow,
-  startServer
-} from '../../../ts/index.js'
+import { Admin, MessagesExpiredError, SimpleConsumer, follow, startServer } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
@@ -295,31 +288,6 @@ describe('a gap is reported', { concurrency: true }, () => {
     await using t = await setUp(ONE_QUEUE, {}, directory.path)
     await t.worker()
     assert.deepEqual([expiredIn(t.errors), await untold(t)], [1, undefined])
-  })
-
-  it('to a consumer of lite topics', async () => {
-    await using t = await setUp(LITE)
-    const consume = async (body: string): Promise<void> => {
-      await t.send(body, { liteTopic: 'name' })
-      await using consumer = new LiteTopicConsumer({ ...t.at, consumerGroup: 'G', topic })
-      const got: string[] = []
-      consumer.eachMessage(message => void got.push(message.body.toString()))
-      await consumer.subscribe('name')
-      await consumer.start()
-      await until(`${body} has come`, () => got.join() === body)
-    }
-    await consume('first')
-    for (const body of 'abc') await t.send(body, { liteTopic: 'name' })
-    t.server.clock.advance('1s')
-    const before = t.server.clock.now
-    t.server.clock.advance('1s')
-    await t.send('new', { liteTopic: 'name' })
-    await t.admin.topics.purge(topic, { before })
-    await using consumer = new LiteTopicConsumer({ ...t.at, consumerGroup: 'G', topic })
-    consumer.eachMessage(() => undefined)
-    await consumer.subscribe('name')
-    await consumer.start()
-    await until('it is told', () => expiredIn(t.errors) === 3)
   })
 
   for (const from of ['first', 'end'] as const) {

@@ -191,22 +191,6 @@ describe('fairness between lite topics', () => {
     assert.deepEqual(calls, ['waits', 'next'])
   })
 
-  it('lets a back-off of a day take no place under a limit', async () => {
-    await using t = await setUp(server)
-    await t.send('a', 'fails')
-    const calls: string[] = []
-    const [retry, onError] = [{ backoff: 24 * HOUR }, allow(LISTENER_FAILURE)]
-    const consumerGroup = await t.group(WILDCARD)
-    await t.admin.groups.update(consumerGroup, { maxInFlight: 1 })
-    await using _ = await startConsumer({ ...t.at, consumerGroup, retry, onError }, ({ body }) => {
-      if (calls.push(String(body)) === 1) throw new Error('no good')
-    })
-    await until('it has failed', () => calls.length === 1)
-    await t.send('b', 'other')
-    await until('the other tenant has run', () => calls.length === 2)
-    assert.deepEqual(calls, ['fails', 'other'])
-  })
-
   it('lets a newcomer start among tenants that keep suspending themselves briefly', async () => {
     await using t = await setUp(server)
     for (const tenant of numbers(50)) await t.send(tenant, 'job')

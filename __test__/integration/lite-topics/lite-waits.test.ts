@@ -107,6 +107,19 @@ describe('a virtual clock', () => {
   })
 })
 
+it('a suspension that is too long is cut to three days, and uses no attempt', async () => {
+  await using t = await setUpGroup()
+  const id = await t.job('a')
+  const calls: number[] = []
+  await using _ = await startConsumer(t.options, ({ reconsumeTimes }, context) => {
+    if (calls.push(reconsumeTimes) === 1) context.suspend(30 * 24 * HOUR)
+  })
+  await until('the broker has the wait', async () => (await t.reaches(id, 'waiting')).detail)
+  t.clock.advance(72 * HOUR)
+  await until('it runs again', () => calls.length === 2)
+  assert.deepEqual(calls, [0, 0])
+})
+
 describe('a purge', () => {
   for (const when of ['during its wait', 'during its call'] as const) {
     it(`that removes a job ${when} does not leave the next job waiting`, async () => {
