@@ -15,8 +15,9 @@ export interface RetryOptions {
    * The delay before the next delivery, in milliseconds, or a function that returns it. `attempt` is 1 after the first
    * failure.
    *
-   * It is capped at the broker's `timerMaxDelaySec` in pull mode, and at 12 hours with POP. For an orderly
-   * listener it is clamped to between 10 ms and 30 s. In pull mode, Apache's broker rounds it up to a delay level.
+   * It is capped at the broker's `timerMaxDelaySec` in pull mode, at 12 hours with POP, and at three days for lite
+   * topics. For an orderly listener it is clamped to between 10 ms and 30 s. In pull mode, Apache's broker rounds it up
+   * to a delay level.
    *
    * @default 10 s, 30 s, 1 min and so on; `suspendCurrentQueueTimeMillis` for an orderly listener
    */
