@@ -25,10 +25,15 @@ allowInFile(OUTAGE)
 
 const ONE_WORKER = { consumeThreadMax: 1 }
 const FAILS = { onError: allow(LISTENER_FAILURE) }
-const POPS: readonly number[] = [RequestCode.POP_MESSAGE, RequestCode.POP_LITE_MESSAGE]
+const POPS = new Set<number>([RequestCode.POP_MESSAGE, RequestCode.POP_LITE_MESSAGE])
 const LOG_LIMIT = { ...SMALL_FILES, commitLogMaxBytes: 4 * SMALL_FILES.mappedFileSizeCommitLog }
 
 const firstAttempts = (jobs: readonly string[]): string[] => jobs.map(job => `${job} 0`).toSorted()
+
+/** The pops of a group's retry topic wait for a second only. */
+function isLongPoll({ extFields }: { extFields?: Record<string, unknown> }): boolean {
+  return Number(extFields?.['pollTime']) > 1_000
+}
 
 /** A job that runs until its worker shuts down. */
 async function endless(_job: MessageExt, { signal }: { readonly signal?: AbortSignal }): Promise<void> {
@@ -98,12 +103,10 @@ function handingBack(kind: GroupKind): void {
     await using queue = await startJobQueue(kind, { brokers: ['other'] })
     const waiting = new Set<object>()
     const rpcHook: RPCHook = {
-      doBeforeRequest: (_address, request) => void (POPS.includes(request.code) && waiting.add(request)),
+      doBeforeRequest: (_address, request) => void (POPS.has(request.code) && waiting.add(request)),
       doAfterResponse: (_address, request) => void waiting.delete(request)
     }
     await queue.startWorker(endless, { ...ONE_WORKER, rpcHook })
-    const isLongPoll = ({ extFields }: { extFields?: Record<string, unknown> }) =>
-      Number(extFields?.['pollTime']) > 1_000
     await until('it waits at both brokers', () => [...waiting].filter(isLongPoll).length >= 2)
     await queue.add('a0')
     // A long poll lasts 15 seconds.
@@ -138,7 +141,7 @@ function handingBack(kind: GroupKind): void {
   })
 }
 
-function waiting(kind: GroupKind): void {
+function waits(kind: GroupKind): void {
   it('cuts a back-off that is too long, and keeps it with its reason when the worker is gone', async () => {
     await using queue = await startJobQueue(kind)
     await queue.add('a0')
@@ -246,7 +249,7 @@ function retention(kind: GroupKind): void {
   })
 }
 
-function lag(kind: GroupKind): void {
+function backlog(kind: GroupKind): void {
   it('has a lag of all jobs that run, wait for a worker or wait for their retry', async () => {
     await using queue = await startJobQueue(kind)
     await queue.add('a0')
@@ -288,6 +291,6 @@ function deletion(kind: GroupKind): void {
 
 for (const [name, kind] of Object.entries(GROUP_KINDS)) {
   describe(name, { concurrency: 4 }, () => {
-    for (const rules of [handingBack, waiting, attempts, retention, lag, deletion]) rules(kind)
+    for (const rules of [handingBack, waits, attempts, retention, backlog, deletion]) rules(kind)
   })
 }
