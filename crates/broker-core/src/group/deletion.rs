@@ -63,7 +63,7 @@ impl Holder for Groups {
 impl Groups {
     /// Changes what a master replicates of a deleted group.
     fn forget_group(&self, group: &str, clean_offsets: bool) {
-        self.writer.lite.delete_group(group);
+        self.writer.lite.delete_group(group, clean_offsets);
         if self.writer.lite.is_active() {
             // Its service repeats and reports a failure.
             let _ = self.writer.lite.serve(|state| self.writer.log_lite(state));
