@@ -1,5 +1,6 @@
 import * as fc from 'fast-check'
 import { LiteUser } from './clients/lite-user.js'
+import { PassingUser } from './clients/passing-user.js'
 import { FILLER_TOPIC, type ProducerSpec } from './clients/producers.js'
 import { ScheduleUser } from './clients/schedule-user.js'
 import { TOPICS } from './model/model.js'
@@ -37,7 +38,7 @@ export interface Scenario {
   readonly replicaGroups?: number
   /** Only in the mode `masters`. */
   readonly apache?: ApacheSpec | undefined
-  /** Whether lite topics are used between the steps. */
+  /** Whether lite topics are used between the steps, and topics and groups come and go. */
   readonly lite?: boolean
   /** Whether schedules fire, and are changed between the steps. */
   readonly schedules?: boolean
@@ -66,6 +67,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
     for (const topic of TOPICS) await ensureTopic(world, topic)
     for (const [at, spec] of scenario.groups.entries()) await world.addGroup(spec.name ?? `${spec.kind}${at}`, spec)
     if (scenario.lite) await (world.lite = new LiteUser(world)).open()
+    if (scenario.lite) await (world.passing = new PassingUser(world)).open()
     if (scenario.schedules) await (world.schedules = new ScheduleUser(world)).open()
     await fc.asyncModelRun(() => ({ model: world.model, real: world }), commands)
     await finish(world)
@@ -95,6 +97,7 @@ async function finish(world: World): Promise<void> {
   world.trace.log('finishing')
   for (const topic of TOPICS) await ensureTopic(world, topic)
   await drain(world)
+  await world.passing?.finish()
   await world.producers.transactional()
   await passDelays(world)
   await cluster.advance(model.time.setBack)

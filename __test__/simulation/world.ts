@@ -7,6 +7,7 @@ import { GrpcReader } from './clients/grpc-reader.js'
 import type { LiteUser } from './clients/lite-user.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
+import type { PassingUser } from './clients/passing-user.js'
 import { PopWorker } from './clients/pop-worker.js'
 import { type ProducerSpec, Producers } from './clients/producers.js'
 import type { ScheduleUser } from './clients/schedule-user.js'
@@ -48,6 +49,7 @@ export class World {
   readonly wait: Waiter
   admin!: Admin
   lite: LiteUser | undefined
+  passing: PassingUser | undefined
   schedules: ScheduleUser | undefined
   readonly #clients: Client[] = []
   #hadFullDisk = false

@@ -1,10 +1,10 @@
 /** Sends to lite topics, reads them and pops them between the steps of a run, by plain requests that it never repeats. */
 import { createHash } from 'node:crypto'
-import { StaleClient } from '../../support/clients/stale-client.js'
 import { EXPIRATION_MS, type LiteMessage, LiteModel, type LiteRecord } from '../model/lite.js'
 import { DAY, MINUTE, SECOND } from '../model/time.js'
 import { Violation } from '../oracle/violation.js'
 import type { World } from '../world.js'
+import { type Response, askMaster } from './ask-master.js'
 
 const PARENT = 'Streams'
 const NAMES = ['a', 'b', 'c', 'd']
@@ -13,10 +13,6 @@ const [SHARED, WILDCARD] = ['lite-shared', 'lite-wildcard']
 const INVISIBLE_MS = 20 * SECOND
 /** Outlasts a lease, so that a forgotten wait shows. */
 const WAIT_MS = 30 * SECOND
-/** In real time. An isolated master responds only when it is reconnected. */
-const TIMEOUT_MS = 3_000
-
-type Response = Awaited<ReturnType<StaleClient['request']>>
 
 export class LiteUser {
   readonly #model: LiteModel
@@ -35,11 +31,20 @@ export class LiteUser {
       if ((await admin.topics.list()).includes(PARENT)) return
       await admin.topics.create(PARENT, { readQueueNums: 2, writeQueueNums: 2, attributes, retentionMs: 1000 * DAY })
     })
-    for (const group of [SHARED, WILDCARD]) {
-      const more = group === WILDCARD ? { '+lite.sub.wildcard': 'true' } : {}
-      const config = { groupName: group, retryMaxTimes: 999, attributes: { '+lite.bind.topic': PARENT, ...more } }
-      await this.#succeed(`creating ${group}`, () => this.#ask(200, {}, JSON.stringify(config)))
-    }
+    for (const group of [SHARED, WILDCARD]) await this.#createGroup(group)
+  }
+
+  /** Deletes the wildcard group without its offsets, so that the new one must continue where it was. */
+  async recreateGroup(): Promise<void> {
+    await this.#succeed(`deleting ${WILDCARD}`, () => this.#ask(207, { groupName: WILDCARD, cleanOffset: 'false' }))
+    this.world.trace.count('lite group recreated', WILDCARD)
+    await this.#createGroup(WILDCARD)
+  }
+
+  #createGroup(group: string): Promise<void> {
+    const more = group === WILDCARD ? { '+lite.sub.wildcard': 'true' } : {}
+    const config = { groupName: group, retryMaxTimes: 999, attributes: { '+lite.bind.topic': PARENT, ...more } }
+    return this.#succeed(`creating ${group}`, () => this.#ask(200, {}, JSON.stringify(config)))
   }
 
   /** Does a few things, which `seed` chooses. */
@@ -61,7 +66,7 @@ export class LiteUser {
   /** One that fails promises nothing. */
   async send(name = NAMES[0]!): Promise<void> {
     const message = this.#model.create(name)
-    const response = await this.#call(client =>
+    const response = await askMaster(this.world, client =>
       client.send(PARENT, message.body, { i: `__LITE_TOPIC\u0001${name}\u0002` })
     )
     message.isRequired = response?.code === 0
@@ -192,16 +197,7 @@ export class LiteUser {
   }
 
   #ask(code: number, fields: Record<string, string>, body = ''): Promise<Response | undefined> {
-    return this.#call(client => client.request(code, fields, body))
-  }
-
-  async #call(request: (client: StaleClient) => Promise<Response>): Promise<Response | undefined> {
-    using client = new StaleClient(this.world.cluster.master.link.address)
-    // A deadline for a master that never responds.
-    const timer = setTimeout(() => client[Symbol.dispose](), TIMEOUT_MS)
-    return await request(client)
-      .catch(() => undefined)
-      .finally(() => clearTimeout(timer))
+    return askMaster(this.world, client => client.request(code, fields, body))
   }
 }
 

@@ -100,7 +100,9 @@ export class StepCommand implements fc.AsyncCommand<Model, World> {
     await expiredMessagesAreGone(world)
     // One more step meets a group that has not yet recovered from a fault.
     if (world.mode === 'replicated' && !(name in FAILOVER_STEPS)) await groupHasRecovered(world)
-    if (!(name in FAILOVER_STEPS)) await world.schedules?.act(JSON.stringify([this.step, this.next]))
+    if (name in FAILOVER_STEPS) return
+    await world.schedules?.act(JSON.stringify([this.step, this.next]))
+    await world.passing?.act(JSON.stringify([this.step, this.next]))
   }
 }
 

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import type { Member } from '../clients/member.js'
 import { audit } from '../oracle/audit.js'
+import { Violation } from '../oracle/violation.js'
 import { INDEX, NO_ARGS, pick, step } from './define.js'
 import { repairDisk, settle } from './recovery.js'
 
@@ -40,9 +41,18 @@ export const MEMBER_STEPS = {
     const at = model.next()
     const onSent = ({ body }: { body: Buffer }): void => {
       const message = model.messages.get(Number.parseInt(body.toString()))!
+      if (!model.topics.has(message.spec.topic)) {
+        world.wait.fail(new Violation('cancelled', `${message} was replayed although its topic was deleted`))
+      }
       subscriber.of(message).replayedAt = at
       trace.count('replayed', `${message.id} to ${subscriber}`)
     }
-    await world.wait.retry('a replay', () => admin.messages.replay(subscriber.group, { onlyGroup: true, onSent }))
+    // The dead letters of a topic that does not exist stay, and the replay says so when it has sent the others.
+    const lacksTopic = subscriber.deadLetters.messages.some(({ spec }) => !model.topics.has(spec.topic))
+    await world.wait.retry('a replay', () =>
+      admin.messages.replay(subscriber.group, { onlyGroup: true, onSent }).catch((error: Error) => {
+        if (!lacksTopic || !error.message.includes('which was deleted')) throw error
+      })
+    )
   })
 }
