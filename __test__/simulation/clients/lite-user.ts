@@ -3,6 +3,8 @@ import { createHash } from 'node:crypto'
 import { EXPIRATION_MS, type LiteMessage, LiteModel, type LiteRecord } from '../model/lite.js'
 import { DAY, MINUTE, SECOND } from '../model/time.js'
 import { Violation } from '../oracle/violation.js'
+import { hasGroup } from '../steps/groups.js'
+import { confirm } from '../steps/recovery.js'
 import type { World } from '../world.js'
 import { type Response, askMaster } from './ask-master.js'
 
@@ -36,15 +38,20 @@ export class LiteUser {
 
   /** Deletes the wildcard group without its offsets, so that the new one must continue where it was. */
   async recreateGroup(): Promise<void> {
-    await this.#succeed(`deleting ${WILDCARD}`, () => this.#ask(207, { groupName: WILDCARD, cleanOffset: 'false' }))
-    this.world.trace.count('lite group recreated', WILDCARD)
+    const { world } = this
+    await confirm(world, `deleting group ${WILDCARD}`, async () => {
+      if (await hasGroup(world, WILDCARD)) await world.admin.groups.delete(WILDCARD, { brokers: ['broker'] })
+    })
+    world.trace.count('lite group recreated', WILDCARD)
     await this.#createGroup(WILDCARD)
   }
 
   #createGroup(group: string): Promise<void> {
-    const more = group === WILDCARD ? { '+lite.sub.wildcard': 'true' } : {}
-    const config = { groupName: group, retryMaxTimes: 999, attributes: { '+lite.bind.topic': PARENT, ...more } }
-    return this.#succeed(`creating ${group}`, () => this.#ask(200, {}, JSON.stringify(config)))
+    const liteMode = group === WILDCARD ? 'wildcard' : 'shared'
+    const settings = { liteParent: PARENT, liteMode, retryMaxTimes: 999, consumeMessageOrderly: false } as const
+    return confirm(this.world, `creating group ${group}`, async () => {
+      if (!(await hasGroup(this.world, group))) await this.world.admin.groups.create(group, settings)
+    })
   }
 
   /** Does a few things, which `seed` chooses. */

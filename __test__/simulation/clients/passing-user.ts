@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { MINUTE, SECOND } from '../model/time.js'
 import { Violation } from '../oracle/violation.js'
+import { hasGroup } from '../steps/groups.js'
 import { confirm, passTime } from '../steps/recovery.js'
 import { brokerHas } from '../steps/topics.js'
 import type { World } from '../world.js'
@@ -143,7 +144,7 @@ export class PassingUser {
     const { world } = this
     await confirm(world, `deleting group ${PULL_GROUP}`, async () => {
       // A repetition deletes the retry topic too, if the first attempt has ended before that.
-      if (!(await this.#exists(PULL_GROUP))) await world.admin.groups.create(PULL_GROUP)
+      if (!(await hasGroup(world, PULL_GROUP))) await world.admin.groups.create(PULL_GROUP)
       await world.admin.groups.delete(PULL_GROUP, { offsets: true })
     })
     for (const body of this.#sentBack.splice(0)) this.#deletedRetries.add(body)
@@ -163,12 +164,8 @@ export class PassingUser {
   #createGroup(group: string): Promise<void> {
     const settings = group === LITE_GROUP ? ({ liteParent: PARENT, liteMode: 'wildcard' } as const) : {}
     return confirm(this.world, `creating group ${group}`, async () => {
-      if (!(await this.#exists(group))) await this.world.admin.groups.create(group, settings)
+      if (!(await hasGroup(this.world, group))) await this.world.admin.groups.create(group, settings)
     })
-  }
-
-  async #exists(group: string): Promise<boolean> {
-    return (await this.world.admin.groups.config(group, 'broker')) !== undefined
   }
 
   #ask(code: number, fields: Record<string, string>): ReturnType<typeof askMaster> {

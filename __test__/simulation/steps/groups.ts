@@ -14,6 +14,10 @@ function pickGroup({ model }: World, index: number, applies: (each: Subscriber) 
   return pick(model.subscribers.filter(applies), index)
 }
 
+export async function hasGroup({ admin }: World, group: string): Promise<boolean> {
+  return (await admin.groups.config(group, 'broker')) !== undefined
+}
+
 /** A topic stays if it is also the retry topic of a group. */
 function popRetriesAreGone(world: World, group: string): Promise<void> {
   const shared = new Set(world.model.subscribers.map(({ retries }) => retries.name))
@@ -31,17 +35,16 @@ export const GROUP_STEPS = {
     const subscriber = pickGroup(world, args.group, each => !each.isBroadcast)
     if (subscriber === undefined) return
     const { group } = subscriber
-    const exists = async (): Promise<boolean> => (await admin.groups.config(group, 'broker')) !== undefined
     await repairDisk(world)
     for (const member of world.membersOf(group)) await member.leave()
     await audit(world)
     await confirm(world, `deleting group ${group}`, async () => {
       const where = args.withTopics ? {} : { brokers: ['broker'] }
-      if (await exists()) await admin.groups.delete(group, { offsets: true, ...where })
+      if (await hasGroup(world, group)) await admin.groups.delete(group, { offsets: true, ...where })
     })
     await popRetriesAreGone(world, group)
     await confirm(world, `creating group ${group}`, async () => {
-      if (!(await exists())) await admin.groups.create(group)
+      if (!(await hasGroup(world, group))) await admin.groups.create(group)
     })
     model.groupDeleted(subscriber, args.withTopics)
   }),
