@@ -136,6 +136,40 @@ describe('a job that arrives when nobody can take it', { concurrency: true }, ()
   })
 })
 
+describe('a replay that a master of an earlier release has revived', () => {
+  it('is acknowledged in the topic of its revival, unlike the other replays of its response', async () => {
+    await using cluster = await FakeCluster.start('a')
+    const acks: { r: string }[] = []
+    const replay = { ...decodeRecord(recordsAt([0])), topic: '%RETRY%workers', queueId: 0, reconsumeTimes: 0 }
+    const popTime = String(Date.now())
+    const records = [encodeRecord({ ...replay, properties: `POP_CK\u00010 ${popTime} 60000 999 1 a 0 0\u0002` })]
+    records.push(encodeRecord(replay))
+    cluster.scripts.set(RequestCode.POP_MESSAGE, (request, socket) => {
+      const { topic, maxMsgNums, pollTime } = request.extFields
+      if (topic === replay.topic && maxMsgNums !== '0' && records.length > 0) {
+        const extFields = { popTime, invisibleTime: '60000', reviveQid: '999', startOffsetInfo: '1 0 0;1 0 0' }
+        socket.write(reply(request, { version: V5_5_0, body: Buffer.concat(records.splice(0)), extFields }))
+      } else if (pollTime === '0') socket.write(reply(request, { code: ResponseCode.POLLING_TIMEOUT }))
+    })
+    cluster.scripts.set(RequestCode.BATCH_ACK_MESSAGE, (request, socket) => {
+      acks.push(...JSON.parse(String(request.body)).acks)
+      socket.write(reply(request, {}))
+    })
+    await using consumer = new SimpleConsumer({
+      namesrvAddr: cluster.nameServerAddress,
+      consumerGroup: 'workers',
+      invisibleTimeMs: 60_000
+    })
+    consumer.subscribe('T')
+    await consumer.start()
+    for (const message of await consumer.receive({ maxMessages: 2 })) await consumer.ack(message)
+    assert.deepEqual(
+      acks.map(({ r }) => r),
+      ['1', '0']
+    )
+  })
+})
+
 describe("a pop at a port of Apache's proxy that has no gRPC", () => {
   const reason = /Apache's proxy, .* this port does not speak gRPC; set enableRemotingLocalProxyGrpc/
   for (const [what, refusal] of [

@@ -1,8 +1,11 @@
 /** A dead letter that is replayed to one POP group is an ordinary job of that group. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join as joinPath } from 'node:path'
 import { describe, it } from 'node:test'
 import type { MessageExt, MessageInit } from '../../../ts/index.js'
 import { NonRetryableError, SimpleConsumer, startCluster } from '../../../ts/index.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { NOT_FOUND, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { numbered, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { LONG_MS } from '../../support/clients/pulling.js'
@@ -13,6 +16,7 @@ import { until } from '../../support/until.js'
 allowInFile(NOT_FOUND, OUTAGE)
 
 const [topic, group] = ['Jobs', 'workers']
+const retryTopic = `%RETRY%${group}`
 const HOUR_MS = 3_600_000
 const bodyOf = ({ body }: MessageExt): string => String(body)
 
@@ -54,6 +58,13 @@ async function nextJob(worker: SimpleConsumer): Promise<MessageExt> {
   return (await worker.receive({ maxMessages: 1, waitMs: LONG_MS }))[0]!
 }
 
+/** Takes so many jobs, acknowledges none, and returns their sorted bodies. */
+async function bodiesTakenBy(worker: SimpleConsumer, count: number): Promise<string[]> {
+  const bodies = []
+  while (bodies.length < count) bodies.push(bodyOf(await nextJob(worker)))
+  return bodies.toSorted()
+}
+
 describe('replayed jobs', { concurrency: true }, () => {
   it('run side by side, and each has its own state', async () => {
     await using setup = await setUp([])
@@ -88,6 +99,90 @@ describe('replayed jobs', { concurrency: true }, () => {
     }
     assert.deepEqual(bodies.toSorted(), ['a', 'b', 'c'])
     assert.equal(await setup.lagOf(group), 0)
+  })
+
+  it('do not wait for a running one that no filter selects', async () => {
+    await using setup = await setUp([])
+    await using t = await clientsOf(setup.server)
+    await t.replay({ body: 'a', tags: 'removed' }, { body: 'b', tags: 'kept' })
+    await using worker = await t.join('kept')
+    assert.deepEqual(await bodiesTakenBy(worker, 2), ['a', 'b'])
+  })
+
+  for (const [change, nextTopic, nextFilter] of [
+    ['removes their tag', topic, 'new'],
+    ['leaves their topic', 'Other', '*']
+  ] as const) {
+    it(`arrive, and are retried, after a deployment that ${change} while they run`, async () => {
+      await using setup = await setUp(['Other'])
+      await using t = await clientsOf(setup.server)
+      await t.replay(...['a', 'b', 'c'].map(body => ({ body, tags: 'old' })))
+      {
+        await using old = await t.join('old || new')
+        await old.nack(await nextJob(old), { delayMs: 0 })
+      }
+      await using worker = await setup.join(group, nextTopic, nextFilter, { invisibleTimeMs: HOUR_MS })
+      const jobs = [await nextJob(worker), await nextJob(worker), await nextJob(worker)]
+      const seen = jobs.map(job => `${job.topic} ${bodyOf(job)} ${job.reconsumeTimes}`)
+      assert.deepEqual(seen.toSorted(), ['Jobs a 1', 'Jobs b 0', 'Jobs c 0'])
+    })
+  }
+
+  it('arrive although their topic is closed on their broker', async () => {
+    await using setup = await setUp([])
+    await using t = await clientsOf(setup.server)
+    await t.replay({ body: 'a' })
+    await t.admin.topics.update(topic, { perm: 0 })
+    await using worker = await t.join()
+    assert.equal(bodyOf(await nextJob(worker)), 'a')
+  })
+
+  it("are in a new member's first receive()", async () => {
+    await using setup = await setUp([])
+    await using t = await clientsOf(setup.server)
+    await t.replay({ body: 'a' }, { body: 'b' })
+    await using worker = await t.join()
+    assert.deepEqual((await worker.receive({ maxMessages: 10, waitMs: 0 })).map(bodyOf), ['a', 'b'])
+  })
+
+  it('are shared with a member of an earlier release, which reads them in order', async () => {
+    await using setup = await setUp([])
+    await using t = await clientsOf(setup.server)
+    await t.replay({ body: 'a' }, { body: 'b' })
+    const place = { consumerGroup: group, topic: retryTopic, queueId: 0 }
+    const popInOrder = { ...place, maxMsgNums: 1, invisibleTime: HOUR_MS, order: true }
+    const { extFields } = await setup.raw(RequestCode.POP_MESSAGE, popInOrder)
+    await using worker = await t.join()
+    assert.deepEqual(await worker.receive({ waitMs: 0 }), [])
+    const extraInfo = `0 ${extFields!['popTime']} ${HOUR_MS} 999 0 broker 0 0`
+    await setup.raw(RequestCode.ACK_MESSAGE, { ...place, offset: 0, extraInfo })
+    assert.equal(bodyOf(await nextJob(worker)), 'b')
+  })
+
+  it("keep their leases over a clean stop, whose offsets let Apache's broker deliver them again", async () => {
+    const properties = { mappedFileSizeCommitLog: 8 * 1024 * 1024 }
+    await using first = await NativeServer.start({ properties })
+    const server = { nameServerAddress: first.nameServer }
+    {
+      await using t = await clientsOf(server)
+      await t.replay(...['done', 'waiting', 'done too'].map(body => ({ body })))
+      await using worker = await t.join()
+      await worker.ack(await nextJob(worker))
+      await worker.nack(await nextJob(worker), { delayMs: HOUR_MS })
+      await worker.ack(await nextJob(worker))
+    }
+    await first.stop()
+    const saved = readFileSync(joinPath(first.storeDirectory, 'config', 'consumerOffset.json'), 'utf8')
+    assert.match(saved, /"%RETRY%workers@workers":\s*\{\s*"?0"?:\s*1\s*\}/)
+
+    await using _ = await NativeServer.start({ properties, replaces: first, storeDirectory: first.storeDirectory })
+    await using t = await clientsOf(server)
+    await t.replay({ body: 'later' })
+    await using worker = await t.join()
+    const later = await nextJob(worker)
+    assert.equal(bodyOf(later), 'later')
+    await worker.ack(later)
+    assert.equal(Number((await t.admin.groups.lag(group)).lag), 1)
   })
 
   it('arrive although the group has left their topic', async () => {

@@ -22,7 +22,7 @@ const FEATURE_FIELDS = [
 /** Apache's broker ignores these. With them, ours would check the order of sends and recognize their retries. */
 const SEND_FIELDS = ['series', 'producerId', 'retryAge', 'timeout']
 /** Apache's broker ignores these too. With them, ours would keep claims and generations, and free locks early. */
-const CONSUMER_FIELDS = ['claim', 'endsOnClose', 'take', 'withoutMembers', 'notifiesOnce']
+const CONSUMER_FIELDS = ['claim', 'endsOnClose', 'take', 'withoutMembers', 'notifiesOnce', 'anyOrder']
 const RESPONSE_FLAG = 1
 const ONEWAY_FLAG = 2
 

@@ -157,7 +157,7 @@ export class StatusQuery {
       }
       return undefined
     }
-    // Our broker moves a replay for a group that pops on to its POP retry topic.
+    // Brokers move a replay for a priority topic on to a POP retry topic.
     for (const topic of [retryTopicOf(view.group), popRetryTopics(view.group, this.#topic)[0]!, this.#topic]) {
       const found = await unlessRefused(search(topic))
       if (found !== undefined) return found

@@ -8,7 +8,7 @@ import { exactDelay } from '../listener/delay-levels.js'
 import type { Retry } from '../member/send-back.js'
 import { DEAD_LETTER, sendCopyOrReference, sendLetterWithoutRoute } from '../member/send-back.js'
 import type { Change } from './requests.js'
-import { isReadInOrder } from './requests.js'
+import { closesRetryQueue } from './requests.js'
 import type { Checkpoint, PopTransport } from './transport.js'
 import { isOfProxy } from './transport.js'
 
@@ -45,7 +45,8 @@ export async function settleFailed(
   }
   const delayMs = Math.min(Math.ceil(verdict.delayMs()), MAX_INVISIBLE_TIME_MS)
   // In an ordered read, an invisible message would block its queue for the whole delay.
-  if (isReadInOrder(checkpoint.topic)) await delivery.replace({ ...exactDelay(delayMs), failure })
+  const wouldBlock = !isOfProxy(checkpoint) && closesRetryQueue(checkpoint)
+  if (wouldBlock) await delivery.replace({ ...exactDelay(delayMs), failure })
   else await delivery.postpone({ invisibleTimeMs: delayMs, failed: true, failure })
   return 'retrying'
 }

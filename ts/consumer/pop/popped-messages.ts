@@ -8,7 +8,7 @@ import type { GroupMember } from '../member/group-member.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { Leases } from './leases.js'
-import type { PopResponse } from './requests.js'
+import type { PopCheckpoint, PopResponse } from './requests.js'
 import type { Checkpoint } from './transport.js'
 import { isOfProxy } from './transport.js'
 
@@ -51,11 +51,11 @@ export function messagesOf(
   response: Pick<PopResponse<Checkpoint>, 'records' | 'checkpoints' | 'checkpointOfEach' | 'redeliveries'>,
   decode: (records: Buffer) => Buffer
 ): Map<Checkpoint, MessageExt[]> {
-  const { records, checkpoints, checkpointOfEach, redeliveries } = response
+  const { records, checkpointOfEach, redeliveries } = response
   const grouped = new Map<Checkpoint, MessageExt[]>()
   if (records.length === 0) return grouped
-  if (checkpoints.length === 0) throw new ProtocolError('the POP response has messages but no startOffsetInfo')
-  const { brokerName, topic } = checkpoints[0]!
+  if (response.checkpoints.length === 0) throw new ProtocolError('the POP response has messages but no startOffsetInfo')
+  const { brokerName, topic } = response.checkpoints[0]!
   const { retryTopic, config } = member
   const isRetryTopic = topic === retryTopic
   const messages = viewRecords(decode(records), {
@@ -66,6 +66,7 @@ export function messagesOf(
     retryTopic,
     topic: isRetryTopic ? undefined : withoutNamespace(config.namespace, topic)
   })
+  const checkpoints = isRetryTopic ? withRevived(response.checkpoints, messages) : response.checkpoints
   const hasRevived = checkpoints.some(isOfRetries)
   let index = 0
   for (const message of messages) {
@@ -79,6 +80,24 @@ export function messagesOf(
     else known.push(named)
   }
   return grouped
+}
+
+/**
+ * A master of an earlier release revives a message of the group's retry topic into a POP retry topic of that topic.
+ * Only the handle in the message shows that, and an acknowledgement for the wrong topic would have no effect.
+ */
+function withRevived(checkpoints: readonly Checkpoint[], messages: readonly MessageExt[]): Checkpoint[] {
+  const corrected = [...checkpoints]
+  // Each message of a checkpoint has a handle, and the first has its start offset.
+  for (const message of messages) {
+    const [startOffset, popTime, , , retryFlag] = message.getProperty(MessageConst.POP_CK)?.split(' ') ?? []
+    if ((retryFlag !== '1' && retryFlag !== '2') || Number(startOffset) !== message.queueOffsetNumber) continue
+    const isOfHandle = (each: Checkpoint): each is PopCheckpoint =>
+      !isOfProxy(each) && each.startOffset === Number(startOffset) && each.popTime === Number(popTime)
+    const found = corrected.find(isOfHandle)
+    if (found !== undefined) corrected[corrected.indexOf(found)] = { ...found, retryFlag }
+  }
+  return corrected
 }
 
 function findCheckpoint(checkpoints: readonly Checkpoint[], message: MessageExt, hasRevived: boolean): Checkpoint {

@@ -5,7 +5,7 @@ import { idleTimeout } from '../../client/idle-timeout.js'
 import { BrokerError, NotSupportedError, ProtocolError, isOverRate } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import { encodeFailure } from '../../message/failure.js'
-import { RETRY_PREFIX } from '../../message/topics.js'
+import { RETRY_PREFIX, retryTopicOf } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import { capabilitiesOf } from '../../remoting/capabilities.js'
@@ -15,6 +15,9 @@ export const MAX_POP_MESSAGES = 32
 
 /** How much longer than its poll time the response to a long poll may take (`MQClientAPIImpl.java#popMessageAsync`). */
 export const LONG_POLL_MARGIN_MS = 10_000
+
+/** Marks the handles of an ordered read (`common/KeyBuilder.java#POP_ORDER_REVIVE_QUEUE`). */
+const ORDERLY_REVIVE_QUEUE = 999
 
 /** Where messages were read: the topic itself, or the broker's retry topic for it in version 1 or 2. */
 export type RetryFlag = '0' | '1' | '2'
@@ -99,10 +102,15 @@ export class ProxyRefusal extends NotSupportedError {}
 /**
  * A retry topic of pull mode is read in order, one batch at a time, because that writes no checkpoint. On Apache's broker a
  * checkpoint for such a topic stops redelivery for all groups (`common/KeyBuilder.java#parseNormalTopic` throws).
- * Our broker moves those messages to the POP retry topic, and leaves only what no pop of their topic would return.
+ * A broker that knows `anyOrder` pops the group's own retry topic like any other.
  */
 export function isReadInOrder(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX)
+}
+
+/** Whether its broker has read a retry topic in order, so that the queue is closed until all its messages are settled. */
+export function closesRetryQueue({ topic, reviveQueueId }: PopCheckpoint): boolean {
+  return isReadInOrder(topic) && reviveQueueId === ORDERLY_REVIVE_QUEUE
 }
 
 /** The topic in which the broker has the messages of a checkpoint. */
@@ -145,6 +153,7 @@ export class PopRequests {
       exp: subscription.subString,
       handles: request.handles,
       order: isReadInOrder(subscription.topic),
+      anyOrder: subscription.topic === retryTopicOf(this.#group) || undefined,
       bname: brokerName,
       // Our broker makes messages visible again if it cannot deliver them within this time.
       timeout: timeoutMs,
@@ -289,7 +298,7 @@ function checkpointsOf(
   return entries.map(entry => {
     const [, flag, queueId, startOffset] = /^([012]) (\d+) (\d+)$/.exec(entry) ?? []
     if (flag === undefined) throw new ProtocolError(`broker ${brokerName} sent a malformed startOffsetInfo`)
-    // Brokers derive the flag from the topic's name, but a retry topic that is read directly has no retry topic of its own.
+    // Brokers derive the flag from the topic's name, also for a retry topic that is read directly. See `withRevived`.
     const retryFlag = isReadInOrder(topic) ? '0' : (flag as RetryFlag)
     return {
       brokerName,

@@ -27,6 +27,12 @@ const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Called for each resource that a request needs a permission on, until it refuses one.
 pub type Visit<'a> = &'a mut dyn FnMut(Resource<'_>) -> Result<(), Refusal>;
 
+/// Whether a topic is `%RETRY%<group>`. Its messages are addressed to the group, so their revivals stay in it, where no
+/// subscription decides whether they arrive.
+pub(crate) fn is_own_topic(topic: &str, group: &str) -> bool {
+    names::pull_owner(topic) == Some(group)
+}
+
 /// The groups whose POP retries are in a topic.
 pub(crate) fn pop_owners(topic: &Topic) -> impl Iterator<Item = &str> {
     topic.config().attributes.get(POP_GROUPS).into_iter().flat_map(|groups| groups.split(','))

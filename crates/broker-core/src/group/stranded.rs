@@ -1,9 +1,8 @@
 //! Moves retries to where their group reads now. Pulls read `%RETRY%<group>` and pops `%RETRY%<group>_<topic>`, so a
 //! change from one to the other, or a replay to a group that pops, would leave them unread.
 //!
-//! Our POP members read the first topic too, but in order, as they must on Apache's broker. Only in the second is a
-//! message an ordinary job, with a lease and a priority of its own. So they get from the first only what no pop of its
-//! topic would return.
+//! Our POP members read both. A message in the first reaches the group whatever its subscriptions are, so it stays
+//! there, unless its topic has priorities: only the second has an order by priority.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +18,6 @@ use crate::clients::consumers::Reading;
 use crate::message::batch::InnerMessage;
 use crate::message::origin::Origin;
 use crate::meta::journal::Key;
-use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
@@ -37,20 +35,17 @@ type Destination<'a> = &'a dyn Fn(&MessageRecord<'_>, &[u8], &mut String) -> Att
 /// at such a message.
 #[derive(Default)]
 pub(crate) struct Moving {
-    /// Those with which members pop the topics of this broker.
+    /// Those with which members pop the priority topics of this broker.
     filters: Vec<Arc<Subscription>>,
 }
 
 impl Moving {
     pub(crate) fn of(groups: &Groups, Reading { group, pop_filters, .. }: &Reading) -> Self {
-        let meta = &groups.writer.meta;
-        let config = meta.groups.get(group);
-        // The pops of lite topics read no retry topic.
-        let parent = config.as_deref().and_then(LiteGroup::of).map(|lite| lite.parent);
-        let is_popped = |topic: &str| {
-            meta.topics.contains(topic) && names::pull_owner(topic) != Some(group) && parent != Some(topic)
+        let is_ranked = |name: &str| {
+            groups.writer.meta.topics.select(name).is_some_and(|topic| topic.has_priorities())
+                && groups.check_read(group, name, None).is_ok()
         };
-        Self { filters: pop_filters.iter().filter(|filter| is_popped(&filter.data.topic)).cloned().collect() }
+        Self { filters: pop_filters.iter().filter(|filter| is_ranked(&filter.data.topic)).cloned().collect() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -79,6 +74,9 @@ pub(crate) fn round(groups: &Groups) -> Attempt<Duration> {
 
 fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
     let Some(pulled) = groups.writer.meta.topics.select(&names::retry_topic(&reading.group)) else { return Ok(false) };
+    if move_back(groups, &reading.group, &pulled)? {
+        return Ok(true);
+    }
     let is_read = reading.topics.iter().any(|topic| topic == pulled.name());
     if reading.declares_pop {
         move_to_pops(groups, reading, &pulled, is_read)
@@ -87,6 +85,18 @@ fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
     } else {
         Ok(false)
     }
+}
+
+/// A master of an earlier release revives the messages of `pulled` into a POP retry topic of that topic.
+fn move_back(groups: &Groups, group: &str, pulled: &Arc<Topic>) -> Attempt<bool> {
+    let mut has_more = false;
+    for (revived, _) in retries::pop_topics(&groups.writer.meta, group, pulled.name()) {
+        has_more |= move_from(groups, group, &revived, &|_, _, text| {
+            properties::remove(text, name::ORIGIN_GROUP);
+            Ok(Some((Arc::clone(pulled), 0)))
+        })?;
+    }
+    Ok(has_more)
 }
 
 /// `is_read` says whether a member reads the topic `pulled`. If none does, all its messages move.
@@ -127,7 +137,7 @@ fn move_to_pops(groups: &Groups, reading: &Reading, pulled: &Arc<Topic>, is_read
 fn move_to_pulls(groups: &Groups, reading: &Reading, pulled: &Topic) -> Attempt<bool> {
     let (meta, Reading { group, topics, has_popped, .. }) = (&groups.writer.meta, reading);
     let mut has_more = false;
-    for topic in topics {
+    for topic in topics.iter().filter(|topic| *topic != pulled.name()) {
         let to_pulls = |_: &MessageRecord<'_>, _: &[u8], text: &mut String| {
             properties::remove(text, name::ORIGIN_GROUP);
             properties::set(text, name::RETRY_TOPIC, topic);

@@ -32,7 +32,7 @@ headers! {
         order: bool = "order" or false,
         /// An orderly pop with the id of the previous one gets the same batch again.
         attempt_id: Option<Cow<'a, str>> = "attemptId",
-        /// The client renews the invisible time of its messages. This and the next four are extensions that Apache's
+        /// The client renews the invisible time of its messages. This and the later fields are extensions that Apache's
         /// broker ignores.
         renews: Option<bool> = "renews",
         /// How long the client waits for the response, in milliseconds.
@@ -45,6 +45,8 @@ headers! {
         min_priority: Option<i32> = "minPriority",
         /// The tags for which the client has handlers, if `exp` selects more than those.
         handles: Option<Cow<'a, str>> = "handles",
+        /// Cancels `order`, which the client sets only for brokers that cannot pop this topic without it.
+        any_order: Option<bool> = "anyOrder",
     }
 
     /// Request header of POP_LITE_MESSAGE (200070), `PopLiteMessageRequestHeader.java`.

@@ -2,10 +2,12 @@
 
 use rocketmq_codec::Refusal;
 
-use super::in_flight::{Place, PopCheckpoint};
+use super::in_flight::{Place, PopCheckpoint, SourceName};
 use super::revive_log::{CHECKPOINT_LEAD_MS, Records};
 use super::{State, uptime_ms};
+use crate::group::retries;
 use crate::message::queue_entries::{first_offset_from, is_before};
+use crate::names;
 use crate::pipeline::delivery::CHUNK;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
@@ -40,14 +42,45 @@ pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool>
 
 /// Prepares the directory for whichever broker opens it next. Apache's revives each queue strictly in order, so a checkpoint that is due
 /// in an hour would hold up all later ones. It gets a copy in the timer wheel instead, and a record in the queue that only this broker reads.
-pub(super) fn hand_over(writer: &Writer, state: &mut State) -> Result<(), Refusal> {
-    for revive_queue in 0..state.log.revive_queues.len() {
-        let end = state.log.revive_queues[revive_queue].next;
-        for checkpoints in state.in_flight.before(revive_queue, end, usize::MAX).chunks(CHUNK) {
-            carry(writer, state, revive_queue, checkpoints.to_vec(), true)?;
+pub(super) fn hand_over(writer: &Writer, mut state: State) -> Result<(), Refusal> {
+    let ends: Vec<_> = state.log.revive_queues.iter().map(|revive_queue| revive_queue.next).collect();
+    for (revive_queue, end) in ends.iter().enumerate() {
+        for checkpoints in state.in_flight.before(revive_queue, *end, usize::MAX).chunks(CHUNK) {
+            carry(writer, &mut state, revive_queue, checkpoints.to_vec(), true)?;
         }
     }
+    state.log.save_progress(writer, &state.in_flight);
+    rewind_to_hidden(writer, &state, &ends);
     Ok(())
+}
+
+/// A checkpoint for `%RETRY%<group>` would stop all redeliveries on Apache's broker, so a hand-over hides it.
+fn is_hidden(checkpoint: &PopCheckpoint) -> bool {
+    retries::is_own_topic(&checkpoint.source.name.topic, &checkpoint.source.name.group)
+}
+
+/// The group's offset, unless a reset is about to replace it.
+fn settled_offset(writer: &Writer, SourceName { group, topic, queue_id }: &SourceName) -> Option<i64> {
+    let (offset, reset, _) = writer.meta.offsets.entry(group, topic, *queue_id);
+    if reset.is_some() { None } else { offset }
+}
+
+/// Moves the groups' offsets back to the messages of hidden checkpoints, so that Apache's broker delivers those again.
+/// This broker restores the offsets from the records after `ends`, as it does after a crash.
+fn rewind_to_hidden(writer: &Writer, State { log, in_flight, .. }: &State, ends: &[i64]) {
+    if !in_flight.iter().any(is_hidden) {
+        return;
+    }
+    for (revive_queue, end) in log.revive_queues.iter().zip(ends).filter(|(_, end)| **end > 0) {
+        revive_queue.commit(writer, names::POP_OFFSETS_GROUP, *end);
+    }
+    for checkpoint in in_flight.iter().filter(|checkpoint| is_hidden(checkpoint)) {
+        let source = &checkpoint.source.name;
+        if let Some(offset) = settled_offset(writer, source) {
+            let first_open = checkpoint.offsets(checkpoint.pending).fold(offset, i64::min);
+            writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, first_open);
+        }
+    }
 }
 
 fn carry(
@@ -55,7 +88,7 @@ fn carry(
     state: &mut State,
     revive_queue: usize,
     mut checkpoints: Vec<PopCheckpoint>,
-    to_timers: bool,
+    is_hand_over: bool,
 ) -> Result<(), Refusal> {
     let (State { log, in_flight, .. }, config) = (state, writer.meta.config());
     let (mut records, now_ms) = (Records::new(writer), writer.clock.now_ms());
@@ -65,7 +98,15 @@ fn carry(
         let invisible_time = now_ms.saturating_sub(checkpoint.pop_time).max(0).saturating_add(left_ms);
         // A copy that has left the wheel may lie before the new record, where Apache's broker would not look for it.
         checkpoint.set_timer_copy(checkpoint.timer_copy().filter(|due_ms| due_ms - CHECKPOINT_LEAD_MS > now_ms));
-        if to_timers && config.timer_wheel_enable && timer_range.contains(&left_ms) && checkpoint.timer_copy().is_none()
+        if is_hand_over && is_hidden(checkpoint) {
+            let next_offset = settled_offset(writer, &checkpoint.source.name);
+            records.hidden_checkpoint(log, revive_queue, checkpoint, invisible_time, next_offset)?;
+            continue;
+        }
+        if is_hand_over
+            && config.timer_wheel_enable
+            && timer_range.contains(&left_ms)
+            && checkpoint.timer_copy().is_none()
         {
             // First, so that no record claims a copy that a crash has lost.
             records.timer_copy(log, revive_queue, checkpoint, now_ms + left_ms)?;

@@ -396,11 +396,12 @@ impl Checkpoints {
 
 impl DerivedState for Checkpoints {
     /// Each pop and ack is in the log. But Apache's broker may open the directory of a single broker, and revive late.
+    /// Pops are refused from then on, because the hand-over may move offsets back.
     fn pass_on(&self, writer: &Writer) -> Attempt {
         if !writer.meta.config().replication.is_enabled()
-            && let Ok(mut state) = self.lock()
+            && let Some(state) = self.state.lock().take()
         {
-            carry::hand_over(writer, &mut state)?;
+            carry::hand_over(writer, state)?;
         }
         Ok(())
     }

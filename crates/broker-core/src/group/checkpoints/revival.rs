@@ -48,8 +48,8 @@ pub(super) fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attemp
         // Pops and acks need this lock too. So no acknowledged message is copied, and no copy is popped while its
         // original still counts toward the group's lag and limits.
         let mut state = checkpoints.lock()?;
-        let is_valid = |Copied { checkpoint, retry_topic }: &&Copied| {
-            is_unchanged(&state, checkpoint) && retry_topic.iter().all(|topic| writer.meta.topics.is_current(topic))
+        let is_valid = |Copied { checkpoint, topics }: &&Copied| {
+            is_unchanged(&state, checkpoint) && topics.iter().all(|topic| writer.meta.topics.is_current(topic))
         };
         let valid: Vec<_> = copies.copied.iter().filter(is_valid).map(|copied| copied.checkpoint.clone()).collect();
         if valid.len() < copies.copied.len() {
@@ -87,8 +87,8 @@ fn count_revivals(writer: &Writer, revived: &[PopCheckpoint]) {
 /// A checkpoint whose messages were read.
 struct Copied {
     checkpoint: PopCheckpoint,
-    /// Where the copies go; `None` if the messages are dropped.
-    retry_topic: Option<Arc<Topic>>,
+    /// The topics whose deletion drops the copies.
+    topics: Vec<Arc<Topic>>,
 }
 
 /// Copies that are not stored yet. Dropping them stores and reports nothing.
@@ -136,10 +136,17 @@ impl<'c> Copies<'c> {
         }
         let Some(original) = meta.topics.select(origin) else {
             checkpoint.offsets(checkpoint.pending).for_each(|_| delivery.drop_message(origin, "the topic was deleted"));
-            self.copied.push(Copied { checkpoint: checkpoint.clone(), retry_topic: None });
+            self.copied.push(Copied { checkpoint: checkpoint.clone(), topics: Vec::new() });
             return Ok(());
         };
-        let retry_topic = retries::claim(writer, fenced, &original, group, retry)?;
+        let is_put_back = retries::is_own_topic(origin, group);
+        let retry_topic = if is_put_back {
+            drop(fenced);
+            Arc::clone(&original)
+        } else {
+            retries::claim(writer, fenced, &original, group, retry)?
+        };
+        let mut topics = vec![Arc::clone(&retry_topic)];
         let mut expired: Vec<Range<i64>> = Vec::new();
         let mut expire = |offset| {
             let start = expired.pop_if(|last| last.end == offset).map_or(offset, |last| last.start);
@@ -163,20 +170,29 @@ impl<'c> Copies<'c> {
                 continue;
             };
             let copied = Origin::of(&message);
-            let is_foreign = retry != RetryKind::None && !retries::is_for(message.properties.as_bytes(), topic, group);
+            let is_retry = is_put_back || retry != RetryKind::None;
+            let is_foreign = is_retry && !retries::is_for(message.properties.as_bytes(), topic, group);
+            if is_put_back {
+                // That retry topic outlives the topics of its messages.
+                topics.extend(meta.topics.select(copied.topic()));
+            }
             if is_foreign || copied.is_purged(store, entry.physical_offset) {
                 continue;
             }
-            let retry_queue_id = retries::queue_for(&meta.config(), &original, &copied, Some(*queue_id));
+            let retry_queue_id =
+                if is_put_back { 0 } else { retries::queue_for(&meta.config(), &original, &copied, Some(*queue_id)) };
             if entry.physical_offset < store.wanted_log_start() {
                 delivery.batch.records.use_disk_reserve();
             }
             let mut text = message.properties.to_string();
-            if retry == RetryKind::None || properties::get(&text, name::FIRST_POP_TIME).is_none() {
+            if !is_retry || properties::get(&text, name::FIRST_POP_TIME).is_none() {
                 properties::set(&mut text, name::FIRST_POP_TIME, &checkpoint.pop_time.to_string());
             }
-            properties::set(&mut text, name::ORIGIN_GROUP, group);
-            properties::set(&mut text, name::FIRST_POSITION, &copied.first_position(entry.physical_offset).to_string());
+            if !is_put_back {
+                let first_position = copied.first_position(entry.physical_offset);
+                properties::set(&mut text, name::ORIGIN_GROUP, group);
+                properties::set(&mut text, name::FIRST_POSITION, &first_position.to_string());
+            }
             if let Some(reason) = checkpoint.failure() {
                 failure::record(&mut text, reason);
             }
@@ -198,7 +214,7 @@ impl<'c> Copies<'c> {
             }
         }
         self.gaps.extend(expired.into_iter().map(|offsets| (group.clone(), Gap::expired(topic, *queue_id, offsets))));
-        self.copied.push(Copied { checkpoint: checkpoint.clone(), retry_topic: Some(retry_topic) });
+        self.copied.push(Copied { checkpoint: checkpoint.clone(), topics });
         Ok(())
     }
 }

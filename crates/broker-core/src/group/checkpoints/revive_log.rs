@@ -201,6 +201,19 @@ impl<'w> Records<'w> {
         self.push(log, revive_queue, tag, &self.checkpoint_body(checkpoint, invisible_time, next_offset))
     }
 
+    /// Adds a checkpoint that Apache's broker ignores.
+    pub(super) fn hidden_checkpoint(
+        &mut self,
+        log: &ReviveLog,
+        revive_queue: usize,
+        checkpoint: &PopCheckpoint,
+        invisible_time: i64,
+        next_offset: Option<i64>,
+    ) -> Result<(), Refusal> {
+        let body = self.checkpoint_body(checkpoint, invisible_time, next_offset);
+        self.push(log, revive_queue, COPIED_CHECKPOINT_TAG, &body)
+    }
+
     /// Adds a checkpoint as Apache's broker writes it, which leaves the timer wheel shortly before `due_ms`.
     pub(super) fn timer_copy(
         &mut self,

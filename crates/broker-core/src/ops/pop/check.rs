@@ -13,6 +13,7 @@ use crate::context::Core;
 use crate::group::limits::Allowance;
 use crate::group::stranded::Moving;
 use crate::group::{ReadAccess, retries};
+use crate::limits;
 use crate::meta::attributes;
 use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
@@ -20,7 +21,6 @@ use crate::meta::topic::Topic;
 use crate::ops::quotas::reads::{self, Reader};
 use crate::subscription::Subscription;
 use crate::waiters::Interest;
-use crate::{limits, names};
 
 /// Bytes of one pop, unless its first message is larger.
 const MAX_BYTES: usize = 4 * 1024 * 1024;
@@ -67,6 +67,12 @@ pub struct PopRequest {
 impl PopRequest {
     pub(crate) fn topic(&self) -> &str {
         &self.subscription.data.topic
+    }
+
+    /// Whether an orderly batch in flight closes its queue to it. Members of earlier releases pop the group's retry
+    /// topic in order, and the group's offset does not pass their batch.
+    pub(super) fn respects_batches(&self) -> bool {
+        self.orderly || retries::is_own_topic(self.topic(), &self.group)
     }
 
     /// The filter by which it competes with other members for a message.
@@ -146,7 +152,12 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let by_priority = topic.has_priorities() && !request.orderly && percent < priority_factor().unwrap_or(100);
     let lowest_queue = if by_priority { topic.lowest_queue(&config) } else { None };
     let mut topics = vec![PopTopic { topic, retry: RetryKind::None }];
-    topics.extend(retries::pop_topics(&core.meta, group, name).map(|(topic, retry)| PopTopic { topic, retry }));
+    let mut moving = Moving::default();
+    if !retries::is_own_topic(name, group) {
+        topics.extend(retries::pop_topics(&core.meta, group, name).map(|(topic, retry)| PopTopic { topic, retry }));
+    } else if let Some(reading) = core.clients.consumers.reading(group) {
+        moving = Moving::of(&core.groups, &reading);
+    }
     let retries_first = match by_priority {
         true => config
             .pop_from_retry_probability_for_priority
@@ -170,8 +181,6 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
         // It is stable, so the retries of a priority stay before its first attempts.
         queues.sort_by_key(|(_, queue_id)| if config.priority_order_asc { -queue_id } else { *queue_id });
     }
-    let reading = (names::pull_owner(name) == Some(group)).then(|| core.clients.consumers.reading(group)).flatten();
-    let moving = reading.map(|reading| Moving::of(&core.groups, &reading)).unwrap_or_default();
     let rivals = core.clients.consumers.popping(group, request.wanted());
     let limits = GroupLimits::of(&group_config.attributes);
     let max_retries = group_config.retry_max_times;

@@ -190,6 +190,9 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
             request.is_renewed.then_some(&request.channel),
         )?;
         (popped.pop_time, popped.revive_queue_id, ticket) = (receipt.pop_time, receipt.revive_queue_id, receipt.ticket);
+        if request.respects_batches() {
+            forget_expired_batches(core, &taken);
+        }
     }
     if let Some(allowance) = allowance {
         allowance.spend(popped.messages.len(), core.clock.uptime());
@@ -251,9 +254,17 @@ fn close_queues(core: &Core, request: &PopRequest, taken: &[Taken<'_>], popped: 
     }
 }
 
-/// For how many more milliseconds a queue is closed to an orderly pop.
+/// Their messages have checkpoints now, so a late ack must not move the group's offset back.
+fn forget_expired_batches(core: &Core, taken: &[Taken<'_>]) {
+    let mut infos = core.meta.order_infos.lock();
+    for Taken { source, .. } in taken {
+        infos.remove(&source.group, &source.topic, source.queue_id);
+    }
+}
+
+/// For how many more milliseconds an orderly batch closes a queue to a pop.
 pub(super) fn blocked_for(core: &Core, request: &PopRequest, topic: &str, queue_id: i32) -> Option<i64> {
-    let mut infos = request.orderly.then(|| core.meta.order_infos.lock())?;
+    let mut infos = request.respects_batches().then(|| core.meta.order_infos.lock())?;
     infos.batch(&request.group, topic, queue_id)?.blocks_for(request.attempt_id.as_deref(), core.clock.now_ms())
 }
 
