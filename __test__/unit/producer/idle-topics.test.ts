@@ -60,6 +60,18 @@ describe("a producer's topic", () => {
     await site.pass(2 * IDLE_MS, () => site.send('Busy'))
   })
 
+  it('stays while the name servers lack its broker too, however long the producer is quiet', async t => {
+    const routes: Record<string, Record<string, number>> = { First: { a: 1 }, Second: { a: 1 } }
+    await using site = await start(t, routes)
+    for (const topic of Object.keys(routes)) await site.send(topic)
+    await site.pass(3 * MINUTE)
+    for (const topic of Object.keys(routes)) delete routes[topic]
+    await site.pass(5 * MINUTE)
+    assert.deepEqual(await site.refreshed(), ['First', 'Second'])
+    await site.pass(IDLE_MS)
+    assert.deepEqual(await site.refreshed(), ['First'])
+  })
+
   it('is forgotten when it is idle, unless it is in the option topics or the last one of a broker', async t => {
     const routes = { Busy: { a: 1 }, Idle: { a: 1 }, Named: { a: 1 }, OnB: { b: 1 }, OnBToo: { b: 1 } }
     await using site = await start(t, routes, ['Named'])

@@ -14,11 +14,8 @@ import { timers } from '../../timers.js'
 import { IDLE_MS, IdleMap } from '../idle-map.js'
 
 const REFRESH_INTERVAL_MS = 1_000
-/**
- * How long a topic that the name servers no longer know may be unused. They also lack it while all its masters
- * restart, and its keys have to stay in their places for that long.
- */
-const MISSING_IDLE_MS = 2 * 60_000
+/** How long a topic that was deleted, or has never had a route, may be unused. */
+const UNKNOWN_IDLE_MS = 2 * 60_000
 
 interface TopicNames {
   readonly wire: string
@@ -108,18 +105,22 @@ export class PublishTable implements ProducerInner {
     const nowMs = timers.now()
     // So that the next send marks its topic.
     this.#lastTopic = undefined
+    const all = [...this.#topics.keys()]
+    const listed = all.filter(topic => !isMissing(topic))
+    const listedBrokers = new Set(listed.flatMap(topic => this.#brokersOf(topic)))
     const idle = new Set<string>()
     for (const [topic, known] of this.#topics) {
       if (known.isUsed) known.usedAtMs = nowMs
       known.isUsed = false
-      const maxIdleMs = known.info === undefined || isMissing(topic) ? MISSING_IDLE_MS : IDLE_MS
+      // The name servers also lack a topic while its masters restart, and then they list none of them for another.
+      const isDeleted = isMissing(topic) && this.#brokersOf(topic).every(name => listedBrokers.has(name))
+      const maxIdleMs = known.info === undefined || isDeleted ? UNKNOWN_IDLE_MS : IDLE_MS
       if (nowMs - known.usedAtMs >= maxIdleMs && !this.#alwaysKept.includes(topic)) idle.add(topic)
     }
     if (idle.size === 0) return
-    const brokersOf = (topic: string): string[] => (isMissing(topic) ? [] : this.#brokersOf(topic))
-    const reached = new Set([...this.#topics.keys()].filter(topic => !idle.has(topic)).flatMap(brokersOf))
-    for (const topic of idle) {
-      const unreached = brokersOf(topic).filter(name => !reached.has(name))
+    const reached = new Set(all.filter(topic => !idle.has(topic)).flatMap(topic => this.#brokersOf(topic)))
+    for (const topic of [...listed, ...all.filter(isMissing)].filter(each => idle.has(each))) {
+      const unreached = this.#brokersOf(topic).filter(name => !reached.has(name))
       if (unreached.length === 0) this.#forget(topic)
       for (const name of unreached) reached.add(name)
     }
