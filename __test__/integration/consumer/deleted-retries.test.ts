@@ -6,7 +6,7 @@ import { MessageQueue, startCluster, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { NOT_FOUND, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { succeeds } from '../../support/cli.js'
-import { TestConsumer, startAdmin, startProducer } from '../../support/clients/clients.js'
+import { TestConsumer, gateway, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient } from '../../support/clients/grpc.js'
 import { LONG_MS } from '../../support/clients/pulling.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -181,6 +181,35 @@ describe('the retries of a deleted topic', { concurrency: true }, () => {
     }
     assert.deepEqual(await bodiesOf(t.admin, retryTopic), ['kept'])
   })
+
+  for (const hasSuccessor of [false, true]) {
+    it(`include that of a POP job which fails after the deletion${hasSuccessor ? ', at the offset of a new job' : ''}`, async () => {
+      await using t = await setUp()
+      const [calls, errors, mayFail] = [[] as string[], [] as string[], gateway()]
+      await using worker = await TestConsumer.start(t.server, {
+        topic: 'Gone',
+        consumerGroup: group,
+        consumeMode: 'POP',
+        onError: ({ message }) => errors.push(message),
+        async listener([job]) {
+          calls.push(String(job!.body))
+          if (String(job!.body) !== 'old') return
+          await mayFail.passed
+          throw new Error('planned failure')
+        }
+      })
+      await t.publish('Gone', 'old')
+      await until('the job runs', () => calls.length === 1)
+      await t.recreate('Gone')
+      if (hasSuccessor) await t.publish('Gone', 'new')
+      await until('the new job has run', () => calls.length === (hasSuccessor ? 2 : 1))
+      mayFail.open()
+      await until('its retry is refused', () => errors.some(text => text.includes('was deleted and created again')))
+      await until('nothing is in flight', async () => (await t.lag()) === 0)
+      await worker.consumer.shutdown()
+      assert.deepEqual(calls, hasSuccessor ? ['old', 'new'] : ['old'])
+    })
+  }
 
   it('stay with clearRetryTopicWhenDeleteTopic=false', async () => {
     await using t = await setUp({ config: { clearRetryTopicWhenDeleteTopic: false } })

@@ -3,8 +3,9 @@ import { outcomeOfError } from '../../client/send/outcome.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import type { RocketMQError } from '../../errors.js'
-import { ClientStateError, InvalidArgumentError, asRocketMQError, firstOf, toError } from '../../errors.js'
+import { BrokerError, ClientStateError, InvalidArgumentError, asRocketMQError, firstOf, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { ResponseCode } from '../../remoting/request-code.js'
 import { pause, timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
 import { Repeater } from './repeat.js'
@@ -221,7 +222,13 @@ export class Leases {
   async postpone(message: MessageExt, change: Change): Promise<void> {
     const lease = this.#held.get(message) ?? this.#handedOut.get(message)
     if (lease !== undefined && mayBeValid(lease, timers.now())) {
-      await this.#change(message, lease, change, this.#held.has(message) ? 'repeated' : 'once')
+      const isHeld = this.#held.has(message)
+      await this.#change(message, lease, change, isHeld ? 'repeated' : 'once').catch((error: unknown) => {
+        // The member would otherwise retry the message itself, although it was deleted with its topic.
+        const isDeleted = error instanceof BrokerError && error.responseCode === ResponseCode.TOPIC_NOT_EXIST
+        if (!isHeld || !isDeleted) throw error
+        this.#report(error, `scheduling the retry of ${message.toString()}`)
+      })
       lease.state = 'postponed'
     }
     this.#held.delete(message)

@@ -92,6 +92,8 @@ struct State {
     log: ReviveLog,
     /// When it was loaded, in milliseconds since the epoch. Apache's broker may have popped what is older.
     loaded_ms: i64,
+    /// No checkpoint that a deletion has discarded had a later pop time.
+    discarded_to_ms: i64,
     reviver: Unparker,
     /// The uptime in milliseconds at which the reviver wakes by itself.
     reviver_wakes_ms: i64,
@@ -142,8 +144,15 @@ impl Checkpoints {
             let (mut log, mut in_flight) = (ReviveLog::open(&self.writer)?, InFlight::default());
             replay::read_log(&self.writer, &mut log, &mut in_flight, replay::Scope::Everything)?;
             let (loaded_ms, reviver) = (self.writer.clock.now_ms(), reviver.clone());
-            *self.state.lock() =
-                Some(State { in_flight, log, loaded_ms, reviver, reviver_wakes_ms: 0, awaits_timers: false });
+            *self.state.lock() = Some(State {
+                in_flight,
+                log,
+                loaded_ms,
+                discarded_to_ms: loaded_ms,
+                reviver,
+                reviver_wakes_ms: 0,
+                awaits_timers: false,
+            });
         }
         Ok(())
     }
@@ -247,6 +256,19 @@ impl Checkpoints {
         self.store_with_acks(&mut state, Records::new(&self.writer), acks, None)
     }
 
+    /// Refuses a handle that may be from before the deletion of its topic. Its offset would name a message of the new
+    /// topic. If it has only expired, its message was delivered again, so the refusal loses nothing.
+    pub(crate) fn check_not_discarded(&self, source: &SourceName, handle: &ReceiptHandle<'_>) -> Result<(), Refusal> {
+        let state = self.lock()?;
+        let is_gone = handle.pop_time <= state.discarded_to_ms && !state.is_open(source, handle);
+        if !is_gone || !self.writer.store.was_ever_deleted(&source.topic) {
+            return Ok(());
+        }
+        let remark =
+            format!("topic {} was deleted and created again, and this message is no longer in flight", source.topic);
+        Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark))
+    }
+
     /// Moves a message to a checkpoint of its own, which is due `invisible_time` from now.
     pub(crate) fn renew(
         &self,
@@ -336,6 +358,8 @@ impl Checkpoints {
                 state.in_flight.forget_unused_sources();
                 return;
             }
+            let pop_times = checkpoints.iter().map(|checkpoint| checkpoint.pop_time);
+            state.discarded_to_ms = pop_times.fold(state.discarded_to_ms, i64::max);
             if let Err(refusal) = self.close(&mut state, &checkpoints) {
                 tracing::warn!(cause = refusal.remark, "a restart may redeliver popped messages of a deleted group");
             }

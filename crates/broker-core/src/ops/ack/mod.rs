@@ -197,8 +197,7 @@ fn change<'a>(
     }
     check_invisible_time(invisible_time)?;
     core.writer.acks.check_capacity()?;
-    let (source, (min, max)) = locate(core, group, topic, handle)?;
-    check_offset(&source, handle, min..max)?;
+    let source = locate_message(core, group, topic, handle)?;
     core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
     if handle.is_orderly() {
         core.groups.checkpoints.check_loaded()?;
@@ -240,8 +239,7 @@ pub fn dead_letter(
         lite::ack::ack(core, place, handle)?;
         return Ok(copied.and(lite::ack::record(core, group, topic)?));
     }
-    let (source, (min, max)) = locate(core, group, topic, handle)?;
-    check_offset(&source, handle, min..max)?;
+    let source = locate_message(core, group, topic, handle)?;
     check_may_read_queue(&core.store, &source.topic, source.queue_id, handle.queue_offset)?;
     // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
     let entries = core.store.entries(&source.topic, source.queue_id, handle.queue_offset, 1).map_err(store_error)?;
@@ -282,6 +280,17 @@ fn locate(
         return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
     }
     Ok((SourceName::new(group, topic.name(), queue_id), queue.map_or((0, 0), |queue| core.store.offsets(&queue))))
+}
+
+/// The queue of a handle whose message is to be delivered again, or copied.
+fn locate_message(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<SourceName, Refusal> {
+    let (source, (min, max)) = locate(core, group, topic, handle)?;
+    // An orderly batch has no checkpoint.
+    if !handle.is_orderly() {
+        core.groups.checkpoints.check_not_discarded(&source, handle)?;
+    }
+    check_offset(&source, handle, min..max)?;
+    Ok(source)
 }
 
 fn check_offset(source: &SourceName, handle: &ReceiptHandle<'_>, valid: std::ops::Range<i64>) -> Result<(), Refusal> {
