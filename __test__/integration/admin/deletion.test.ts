@@ -7,12 +7,15 @@ import { hasCause } from '../../../ts/errors.js'
 import {
   type Admin,
   MessageSelector,
+  NonRetryableError,
+  type RPCHook,
   type SendResult,
   SimpleConsumer,
   TransactionProducer,
   startCluster,
   startServer
 } from '../../../ts/index.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { LISTENER_FAILURE, NOT_FOUND, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, startAdmin, startProducer } from '../../support/clients/clients.js'
@@ -346,4 +349,53 @@ describe('the commands that delete', { concurrency: true }, () => {
     await cli(...command, '--keep-offsets').failsWith(/Delete group shop with 0 dead letters and 2 retries\?/)
     assert.equal((await succeeds([...command, '--yes'])).stderr, 'group shop was deleted, with 3 retries\n')
   })
+
+  for (const [kind, name] of [
+    ['topics', 'mail'],
+    ['groups', 'shop']
+  ] as const) {
+    it(`say how many POP jobs wait for their first retry: ${kind}`, async () => {
+      await using setup = await setUp(['mail'])
+      await setup.producer.send({ topic: 'mail', body: 'letter' })
+      await using consumer = await setup.join('shop', 'mail')
+      await consumer.nack(await next(consumer), { delayMs: HOUR })
+      await consumer.shutdown()
+      const { stderr } = await succeeds([kind, 'delete', name, '--yes', '-n', setup.server.nameServerAddress])
+      assert.match(stderr, /was deleted \(1 message running or waiting for a first retry\)/)
+    })
+  }
+})
+
+it("deletes a group's dead letters although one name server does not respond", async () => {
+  const topics = ['%RETRY%shop', '%DLQ%shop']
+  await using setup = await setUp(topics)
+  await setup.admin.groups.create('shop')
+  await using admin = await startAdmin({
+    nameServerAddress: `${setup.server.nameServerAddress};127.0.0.1:${await freePort()}`
+  })
+  await assert.rejects(admin.groups.delete('shop'), { code: 'RMQ_CONNECTION' })
+  const left = await setup.admin.topics.list()
+  assert.deepEqual(
+    topics.filter(topic => left.includes(topic)),
+    []
+  )
+})
+
+it('takes no topic for deleted whose broker is away for a moment of a replay', async () => {
+  await using setup = await setUp(['mail'])
+  await setup.producer.send({ topic: 'mail', body: 'letter' })
+  await using consumer = await setup.join('shop', 'mail')
+  await consumer.nack(await next(consumer), { error: new NonRetryableError() })
+  const letter = await until('the dead letter is stored', async () => (await storedIn(setup.admin, '%DLQ%shop'))[0])
+  let failedLookups = 0
+  const rpcHook: RPCHook = {
+    // The name server knows none of the broker's topics at first.
+    doBeforeRequest(_, { code, extFields }) {
+      if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC && ++failedLookups <= 4) extFields['topic'] = 'Unknown'
+    },
+    doAfterResponse() {}
+  }
+  await using admin = await startAdmin(setup.server, { rpcHook, mqClientApiTimeout: LONG_MS })
+  await admin.messages.replayOne(letter, 'shop')
+  assert.equal(String((await next(consumer)).body), 'letter')
 })

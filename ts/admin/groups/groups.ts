@@ -170,6 +170,8 @@ export class GroupAdmin {
     )
     this.#seen.delete(group)
     if (options.brokers !== undefined) return
+    // The group is gone, so the call cannot be repeated. One failure must therefore not keep the other topics.
+    const failures: unknown[] = []
     for (const topic of [retryTopicOf(group), deadLetterTopicOf(group), REPLAY_LOG_PREFIX + group]) {
       try {
         await this.#topics.delete(topic, {
@@ -180,9 +182,10 @@ export class GroupAdmin {
         // Group `a_b` shares its retry topic with the POP retries of group `a` on topic `b`, which stay.
         if (hasResponseCode(error, ResponseCode.ILLEGAL_OPERATION)) continue
         // The topic does not exist, or cannot because its name would be too long.
-        if (!(error instanceof RouteError || error instanceof InvalidArgumentError)) throw error
+        if (!(error instanceof RouteError || error instanceof InvalidArgumentError)) failures.push(error)
       }
     }
+    if (failures.length > 0) throw failures[0]
   }
 
   /** The connected members; undefined if there are none. */

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { checkedSignal, abortable } from '../../abort-listeners.js'
 import { wrapNamespace } from '../../client/namespace.js'
+import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { Bulk } from '../../client/send/bulk.js'
 import { findMessage } from '../../client/stored-messages.js'
 import { checkSendTopic } from '../../client/validators.js'
@@ -20,6 +21,8 @@ import { jobFieldsOf, messageFromStored } from '../../message/message.js'
 import { MessageConst, copiedProperties, encodeProperty } from '../../message/properties.js'
 import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+import { hasMaster } from '../../route/topic-route-data.js'
+import { pause, timers } from '../../timers.js'
 import type { ClientAdmin } from '../groups/clients.js'
 import { readMembers } from '../groups/group-members.js'
 import { readLiteGroupInfo } from '../groups/lite-groups.js'
@@ -53,17 +56,14 @@ export async function checkOrigins(
   onlyGroup: string | undefined,
   options: AdminCallOptions
 ): Promise<Map<MessageExt, InvalidArgumentError>> {
-  // If the lookup is refused, the send reports what is wrong. A replay to one group may not need that permission.
-  const isMissing = async (topic: string): Promise<boolean> => {
-    const lookup = requests.instance.nameServerApi.getTopicRoute(topic, requests.limits(options))
-    return (await unlessRefused(lookup.then(route => route === undefined))) === true
-  }
   // Java's orderly consumer leaves out its namespace, and Apache's broker does not add it.
   const namespace = onlyGroup?.includes('%') === true ? onlyGroup.split('%')[0] : undefined
   const errors = new Map<MessageExt, InvalidArgumentError>()
-  for (const topic of new Set(letters.map(originOf))) {
-    if (topic === undefined || !(await isMissing(topic))) continue
-    if (namespace !== undefined && !(await isMissing(wrapNamespace(namespace, topic)))) continue
+  for (const [topic, example] of new Map(letters.map(letter => [originOf(letter), letter]))) {
+    if (topic === undefined) continue
+    const names = [topic, wrapNamespace(namespace, topic)]
+    // If a lookup is refused, the send reports what is wrong. A replay to one group may not need that permission.
+    if ((await unlessRefused(isDeleted(requests, new Set(names), example, options))) !== true) continue
     const error = new InvalidArgumentError(
       `cannot replay a dead letter of topic ${excerpt(topic)}, which was deleted or has no running broker; ` +
         'create the topic again and repeat the replay, or discard the dead letter'
@@ -71,6 +71,29 @@ export async function checkOrigins(
     for (const letter of letters) if (originOf(letter) === topic) errors.set(letter, error)
   }
   return errors
+}
+
+/**
+ * Whether the name servers know the topic of a dead letter by none of these names. They also lack it while its broker
+ * restarts, so this waits as long as a send would until they list the broker that has the dead letter.
+ */
+async function isDeleted(
+  requests: AdminRequests,
+  names: ReadonlySet<string>,
+  letter: MessageExt,
+  options: AdminCallOptions
+): Promise<boolean> {
+  const limits = requests.limits(options)
+  const routeOf = (topic: string) => requests.instance.nameServerApi.getTopicRoute(topic, limits)
+  const deadlineMs = timers.now() + limits.timeoutMs
+  // The topic is looked up once more after its broker was seen, which may have registered in between.
+  for (let isBrokerListed = false; ;) {
+    for (const name of names) if ((await routeOf(name)) !== undefined) return false
+    if (isBrokerListed || timers.now() >= deadlineMs) return true
+    const route = await routeOf(letter.storedTopic)
+    isBrokerListed = route !== undefined && hasMaster(route, letter.brokerName)
+    if (!isBrokerListed) await pause(RETRY_INTERVAL_MS)
+  }
 }
 
 /** Options of a send. */

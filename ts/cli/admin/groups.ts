@@ -31,7 +31,7 @@ import type { Attempts, GroupActivity } from './group-activity.js'
 import { attemptsText, readActivity, readAttempts } from './group-activity.js'
 import { listGroups } from './group-list.js'
 import { type GroupReport, forEachGroup, lagLines, readGroup } from './lag.js'
-import { countedRetries, waitingFor } from './purge.js'
+import { countedRetries, inFlightOf, inFlightText, waitingFor } from './purge.js'
 import { whereOf } from './topics.js'
 
 interface Options extends AdminCommandOptions {
@@ -311,26 +311,39 @@ async function update(terminal: Terminal, group: string, options: Options): Prom
 
 async function remove(terminal: Terminal, group: string, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const [members, letters, retries] = await Promise.all([
+    const [members, letters, { retries, inFlight }] = await Promise.all([
       admin.groups.members(group),
       admin.messages.countDeadLetters(group, { all: true }),
-      countDeletedRetries(admin, group, options)
+      countUnfinished(admin, group, options)
     ])
     const online = members === undefined ? '' : ` It has ${members.connections.length} connected members.`
     const also = retries === 0 ? '' : ` and ${countedRetries(retries)}`
-    await confirm(terminal, `Delete group ${group} with ${grouped(letters)} dead letters${also}?${online}`, options)
+    await confirm(
+      terminal,
+      `Delete group ${group} with ${grouped(letters)} dead letters${also}${inFlightText(inFlight)}?${online}`,
+      options
+    )
     await admin.groups.delete(group, { offsets: options.keepOffsets !== true, ...whereOf(options) })
-    terminal.printError(`group ${group} was deleted${retries === 0 ? '' : `, with ${countedRetries(retries)}`}`)
+    terminal.printError(
+      `group ${group} was deleted${retries === 0 ? '' : `, with ${countedRetries(retries)}`}${inFlightText(inFlight)}`
+    )
   })
 }
 
 /** POP retries go with the offsets, and the group's own retry topic goes unless brokers are named. */
-async function countDeletedRetries(admin: Admin, group: string, options: Options): Promise<number> {
+async function countUnfinished(
+  admin: Admin,
+  group: string,
+  options: Options
+): Promise<{ retries: number; inFlight: number }> {
   const ownTopic = retryTopicOf(group)
   const isDeleted = (topic: string): boolean =>
     topic === ownTopic ? options.broker === undefined : topic.startsWith(RETRY_PREFIX) && options.keepOffsets !== true
   const queues = (await unlessRefused(admin.groups.lag(group, whereOf(options))))?.queues ?? []
   const due = queues.filter(({ queue }) => isDeleted(queue.topic)).reduce((sum, { lag }) => sum + lag.toNumber(), 0)
   const backingOff = isDeleted(ownTopic) ? await waitingFor(admin, ownTopic) : undefined
-  return due + (backingOff?.delayed ?? 0)
+  const inFlight = options.keepOffsets
+    ? 0
+    : inFlightOf(queues.filter(({ queue }) => !queue.topic.startsWith(RETRY_PREFIX)))
+  return { retries: due + (backingOff?.delayed ?? 0), inFlight }
 }

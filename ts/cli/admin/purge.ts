@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
+import type { GroupLag } from '../../admin/groups/lag.js'
 import { unlessRefused } from '../../admin/requests/requests.js'
 import type { DroppedMessages, PurgeOptions, StoredMessages, WaitingCopies } from '../../admin/topics/retention.js'
 import { counted, grouped, localTime, size } from '../../format.js'
@@ -66,6 +67,16 @@ export function waitingText({ delayed, retries, isPartial }: WaitingCopies): str
 
 export function countedRetries(count: number): string {
   return `${grouped(count)} ${count === 1 ? 'retry' : 'retries'}`
+}
+
+/** A POP job that waits for its first retry is in no retry topic yet, and counts as in flight. */
+export function inFlightOf(queues: GroupLag['queues']): number {
+  return queues.reduce((sum, { inflight }) => sum + inflight.toNumber(), 0)
+}
+
+/** An addition to what a deletion takes with it; empty for none. */
+export function inFlightText(count: number): string {
+  return count === 0 ? '' : ` (${counted(count, 'message')} running or waiting for a first retry)`
 }
 
 /** The delayed messages and retries of a topic. Undefined if it has none, or a broker does not count them. */

@@ -29,7 +29,7 @@ import {
   yesOption
 } from './command.js'
 import type { PurgeFlags } from './purge.js'
-import { confirmAndPurge, withPurgeFlags, waitingFor, waitingText } from './purge.js'
+import { confirmAndPurge, inFlightOf, inFlightText, withPurgeFlags, waitingFor, waitingText } from './purge.js'
 import { changeRetention, retentionOf } from './retention.js'
 
 interface Options extends AdminCommandOptions {
@@ -331,10 +331,22 @@ async function remove(terminal: Terminal, topic: string, options: Options): Prom
     const waiting = await waitingFor(admin, topic)
     const messages = queues.reduce((count, { minOffset, maxOffset }) => count + maxOffset.sub(minOffset).toNumber(), 0)
     const also = waiting === undefined ? '' : `, ${waitingText(waiting)}`
-    await confirm(terminal, `Delete topic ${topic} with ${grouped(messages)} messages${also}?`, options)
+    const inFlight = inFlightText(await countInFlight(admin, topic))
+    await confirm(terminal, `Delete topic ${topic} with ${grouped(messages)} messages${also}${inFlight}?`, options)
     await admin.topics.delete(topic, options)
-    terminal.printError(`topic ${topic} was deleted${waiting === undefined ? '' : `, with ${waitingText(waiting)}`}`)
+    terminal.printError(
+      `topic ${topic} was deleted${waiting === undefined ? '' : `, with ${waitingText(waiting)}`}${inFlight}`
+    )
   })
+}
+
+async function countInFlight(admin: Admin, topic: string): Promise<number> {
+  let count = 0
+  for (const group of (await unlessRefused(admin.topics.groups(topic))) ?? []) {
+    const lag = await unlessRefused(admin.groups.lag(group, { topic }))
+    count += inFlightOf(lag?.queues.filter(({ queue }) => queue.topic === topic) ?? [])
+  }
+  return count
 }
 
 /** Which brokers the options `--cluster` and `--broker` mean. */
