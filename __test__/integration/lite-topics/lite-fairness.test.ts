@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { MAX_WAIT_MS, TICK_MS } from '../../../ts/consumer/pop/leases.js'
 import type { LiteTopicListener, RPCHook, Server } from '../../../ts/index.js'
 import { VirtualClock, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
@@ -10,6 +11,7 @@ import { startConsumer } from '../../support/checks/lite-consumers.js'
 import { numbers, setUp, take } from '../../support/checks/lite-topics.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
+import { GROUP_KINDS, startJobQueue } from '../helpers/job-queue.js'
 import { LiteWorker } from '../helpers/lite-worker.js'
 import { WITHOUT_TURNS } from '../helpers/without-turns.js'
 
@@ -19,10 +21,14 @@ const HOUR = 3_600_000
 /** Counts the hand-backs that the broker has confirmed, and notes what each pop asks for. */
 class Requests implements RPCHook {
   handBacks = 0
+  /** The pops that ask for messages and do not wait for them. */
+  shortPolls = 0
   readonly turnSizes: number[] = []
 
   readonly doBeforeRequest: RPCHook['doBeforeRequest'] = (_address, { code, extFields }) => {
-    if (code === RequestCode.POP_LITE_MESSAGE) this.turnSizes.push(Number(extFields['maxPerName']))
+    if (code !== RequestCode.POP_LITE_MESSAGE) return
+    this.turnSizes.push(Number(extFields['maxPerName']))
+    if (Number(extFields['pollTime']) === 0 && Number(extFields['maxMsgNum']) > 0) this.shortPolls++
   }
 
   readonly doAfterResponse: RPCHook['doAfterResponse'] = (_address, { extFields }) => {
@@ -260,5 +266,80 @@ describe('fairness between lite topics', () => {
     })
     await consumer.subscribe('a')
     assert.deepEqual(await until('it is handed back', () => waits.length > 0 && waits), [HOUR])
+  })
+})
+
+it('a member asks a broker alone only once for a hand-back, although the backlog lasts', async () => {
+  await using queue = await startJobQueue(GROUP_KINDS['a lite group']!, { brokers: ['other'] })
+  const jobs = numbers(40).map(tenant => `${tenant}a`)
+  await queue.add(...jobs)
+  const rpcHook = new Requests()
+  // Both brokers respond to the first pops, and the only worker stays busy until the later turn has gone back.
+  const run = () => (rpcHook.handBacks > 0 ? pause(5) : until('a turn is handed back', () => rpcHook.handBacks > 0))
+  await queue.startWorker(run, { consumeThreadMax: 1, rpcHook })
+  await until('all have run', () => queue.calls.length === jobs.length)
+  const firstPops = 2
+  assert.ok(rpcHook.shortPolls <= firstPops + rpcHook.handBacks, `${rpcHook.shortPolls} pops did not wait`)
+})
+
+describe('on a broker that counts a hand-back as an attempt', () => {
+  let server: Server
+  before(async () => void (server = await startServer()))
+  after(() => server.shutdown())
+
+  /** Makes this broker behave as Apache's, which ignores `suspend` for a lite topic. */
+  class CountingHandBacks implements RPCHook {
+    longPolls = 0
+    turns = 0
+
+    readonly doBeforeRequest: RPCHook['doBeforeRequest'] = (address, request) => {
+      WITHOUT_TURNS.doBeforeRequest(address, request)
+      delete request.extFields['suspend']
+      if (Number(request.extFields['pollTime']) > 0) this.longPolls++
+    }
+
+    readonly doAfterResponse: RPCHook['doAfterResponse'] = (address, request, response) => {
+      WITHOUT_TURNS.doAfterResponse(address, request, response)
+      if (request.code === RequestCode.POP_LITE_MESSAGE && response.body.length > 0) this.turns++
+    }
+  }
+
+  it('a busy member keeps the job that waits for its worker', async () => {
+    await using t = await setUp(server)
+    await t.send('waits', 'job')
+    await t.send('slow', 'job')
+    const attempts = new Set<number>()
+    let [hasSlowRun, isFinished] = [false, false]
+    const rpcHook = new CountingHandBacks()
+    const options = { ...t.at, consumerGroup: await t.group(), consumeThreadMax: 1, rpcHook }
+    await using consumer = await startConsumer(options, async ({ reconsumeTimes }, context) => {
+      attempts.add(reconsumeTimes)
+      if (context.liteTopic === 'slow') {
+        await pause(MAX_WAIT_MS + 2 * TICK_MS)
+        hasSlowRun = true
+      } else if (hasSlowRun) isFinished = true
+      else context.suspend(50)
+    })
+    await consumer.subscribe('waits')
+    await until('it has suspended itself', () => attempts.size > 0)
+    await consumer.subscribe('slow')
+    await until('both have run', () => isFinished)
+    assert.deepEqual([...attempts], [0])
+  })
+
+  it('a paused member keeps the job that its waiting pop has taken', async () => {
+    await using t = await setUp(server)
+    const [attempts, rpcHook] = [new Array<number>(), new CountingHandBacks()]
+    const options = { ...t.at, consumerGroup: await t.group(WILDCARD), rpcHook }
+    await using consumer = await startConsumer(options, ({ reconsumeTimes }) => void attempts.push(reconsumeTimes))
+    await until('its pop waits', () => rpcHook.longPolls > 0)
+    consumer.pause()
+    await t.send('a', 'job')
+    await until('the job has arrived', () => rpcHook.turns > 0)
+    // That nothing goes back has no condition to wait for.
+    await pause(2 * TICK_MS)
+    consumer.resume()
+    await until('it has run', () => attempts.length > 0)
+    assert.deepEqual(attempts, [0])
   })
 })

@@ -38,6 +38,10 @@ export class HeldName extends PoppedMessages {
     return this.#firstCallMs !== undefined
   }
 
+  /**
+   * Whether the member may choose to end the turn early. Otherwise that could cost an attempt, as on Apache's broker,
+   * or lose the failure.
+   */
   get canHandBack(): boolean {
     return this.#canHandBack
   }

@@ -41,6 +41,7 @@ export interface LinkOwner {
   readonly roomBytes: number
   /** How far a response that arrives now may be inflated, in bytes. 0 if it takes none. */
   readonly admittedBytes: number
+  readonly isPaused: boolean
   readonly popSize: PopSize
   /** How many messages of one lite topic make a turn. */
   readonly turnSize: number
@@ -48,7 +49,7 @@ export interface LinkOwner {
   readonly nextInLine: Link | undefined
   /** A pop of this link has ended, and its messages were passed on. */
   popped(link: Link): void
-  /** Returns a batch to the broker, without using an attempt. */
+  /** Returns a batch to the broker. Only Apache's counts that as an attempt. */
   handBack(batch: Batch): void
   /** Holds the batch at once, and resolves when it has passed it on. */
   received(batch: Batch, retryLimit: number): Promise<void>
@@ -236,7 +237,8 @@ export class Link {
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
     const view = (records: Buffer): MessageExt[] =>
       viewRecords(records, { ...from, topic: withoutNamespace(namespace, topic) })
-    const { admittedBytes } = this.#owner
+    // A paused member keeps only what would lose an attempt by going back.
+    const admittedBytes = this.#owner.isPaused && this.#takesTurns ? 0 : this.#owner.admittedBytes
     const inflated = admittedBytes > 0 ? inflateWithin(response.body, admittedBytes) : undefined
     const admitted = inflated === undefined ? [] : view(inflated.records)
     if (inflated !== undefined) popSize.received(admitted)

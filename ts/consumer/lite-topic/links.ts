@@ -35,11 +35,10 @@ export class Links implements Popping, LinkOwner {
   readonly #service: LiteService
   readonly #links = new Map<string, Link>()
   /**
-   * Once a lite topic has gone back for lack of a worker, the links pop one at a time, in this order. Otherwise the
-   * broker that responds first would get every free worker, and the lite topics of the others would always go back.
-   * The line ends when each link has left a worker free.
+   * The links whose lite topics have gone back for lack of a worker. Each gets one pop alone, in this order. Otherwise
+   * the broker that responds first would get every free worker, and the lite topics of the others would always go back.
    */
-  #line: Link[] = []
+  readonly #passedOver = new Set<Link>()
   readonly #search: TopicSearch
   /** The subscription changes that were made before the start. */
   #early: Change[] | undefined
@@ -112,20 +111,24 @@ export class Links implements Popping, LinkOwner {
     return this.#timer !== undefined && !this.#isFull ? this.#service.capacity : 0
   }
 
+  get isPaused(): boolean {
+    return this.#service.paused
+  }
+
   get turnSize(): number {
     return this.#service.turnSize.count
   }
 
   get nextInLine(): Link | undefined {
-    while (this.#line[0]?.isSilent === true) this.#line.shift()
-    return this.#line[0]
+    for (const link of this.#passedOver) {
+      if (!link.isSilent) return link
+      this.#passedOver.delete(link)
+    }
+    return undefined
   }
 
   popped(link: Link): void {
-    if (link !== this.#line[0]) return
-    if (this.wantedNames > 0) this.#line.shift()
-    else this.#lineUp(this.all.indexOf(link) + 1)
-    this.wake()
+    if (this.#passedOver.delete(link)) this.wake()
   }
 
   /** Every link may have a response on its way. */
@@ -135,7 +138,7 @@ export class Links implements Popping, LinkOwner {
 
   /** The responses of all links may arrive before the first of them is counted. */
   get admittedBytes(): number {
-    return this.#service.paused ? 0 : Math.max(0, Math.ceil(this.#freeBytes / Math.max(1, this.#links.size)))
+    return Math.max(0, Math.ceil(this.#freeBytes / Math.max(1, this.#links.size)))
   }
 
   async isEnabledAt(brokerName: string): Promise<boolean> {
@@ -221,15 +224,10 @@ export class Links implements Popping, LinkOwner {
   }
 
   #dropWaiting(): void {
-    const [passedOver] = this.#service.dropWaiting(timers.now() - MAX_WAIT_MS)
-    if (passedOver === undefined || this.#line.length > 0) return
-    this.#lineUp(this.all.findIndex(link => link.brokerName === passedOver))
-  }
-
-  /** Puts all links in line, beginning with the one at this index. */
-  #lineUp(first: number): void {
-    const { all } = this
-    this.#line = [...all.slice(first), ...all.slice(0, first)]
+    for (const brokerName of this.#service.dropWaiting(timers.now() - MAX_WAIT_MS)) {
+      const link = this.#links.get(brokerName)
+      if (link !== undefined) this.#passedOver.add(link)
+    }
   }
 
   #reportFull(): void {
@@ -263,7 +261,7 @@ export class Links implements Popping, LinkOwner {
       if (brokerNames.includes(name)) continue
       link.stop()
       this.#links.delete(name)
-      this.#line = this.#line.filter(other => other !== link)
+      this.#passedOver.delete(link)
     }
   }
 

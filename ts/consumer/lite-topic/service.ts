@@ -28,8 +28,8 @@ const MAX_PAUSE_MS = 3 * 24 * 3_600_000
 
 /**
  * Runs the listener, with a serial queue for each lite topic. A lite topic goes back to the broker when it has to wait
- * for long, has overrun its turn or finds no worker. If the broker cannot time its wait, it waits here with its leases
- * renewed.
+ * for long, has overrun its turn or finds no worker. Unless it {@link HeldName.canHandBack | can go back} unharmed, it
+ * waits here with its leases renewed.
  */
 export class LiteService extends SerialService<Context> implements Arrivals {
   readonly leases: Leases
@@ -98,8 +98,8 @@ export class LiteService extends SerialService<Context> implements Arrivals {
    * is due.
    */
   dropHeldBack(): void {
-    for (const [name, { messageQueue }] of this.#names) {
-      if (!this.gate.admits(messageQueue.brokerName) && !this.awaitsRetry(name)) this.drop(name)
+    for (const [name, { messageQueue, canHandBack }] of this.#names) {
+      if (canHandBack && !this.gate.admits(messageQueue.brokerName) && !this.awaitsRetry(name)) this.drop(name)
     }
   }
 
@@ -115,7 +115,7 @@ export class LiteService extends SerialService<Context> implements Arrivals {
     const brokerNames: string[] = []
     for (const serialQueue of this.waiting.toArray()) {
       const held = serialQueue.processQueue as HeldName
-      if (held.dropped || held.heldSinceMs >= beforeMs) continue
+      if (held.dropped || !held.canHandBack || held.heldSinceMs >= beforeMs) continue
       // The broker would have a message run again that only waits to become a dead letter.
       if (held.hasStarted && this.isDoomed(serialQueue.peek(1)[0]!)) continue
       this.drop(serialQueue.id!)
