@@ -19,7 +19,7 @@ use rocketmq_log::LogReader;
 use crate::StoreError;
 use crate::archive::{Archive, Description, Listed};
 use crate::cold::ColdReads;
-use crate::cutoffs::{Cutoffs, copies_of};
+use crate::cutoffs::{COPIES_SUFFIX, Cutoffs, copies_of};
 use crate::deletion::DeletedTopics;
 use crate::integrity::Integrity;
 use crate::queue::Queue;
@@ -299,8 +299,11 @@ impl History {
     /// Durably lowers the cutoffs that are above those given.
     pub(crate) fn lower_cutoffs(&self, limits: &BTreeMap<String, i64>) -> Result<(), StoreError> {
         let mut state = self.state.lock();
+        let deletions = self.deleted_topics.all().topic_table;
         for (topic, &own) in &*self.cutoffs.all() {
-            let limit = limits.get(topic).copied().unwrap_or(0);
+            // The other replica forgets the cutoff of a deleted topic's retries when its own log has lost them.
+            let deleted_to = topic.strip_suffix(COPIES_SUFFIX).and_then(|origin| deletions.get(origin));
+            let limit = limits.get(topic).max(deleted_to).copied().unwrap_or(0);
             if limit < own {
                 state.oldest_ms.remove(topic);
                 self.set_cutoff(topic, limit)?;

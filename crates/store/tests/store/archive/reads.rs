@@ -143,6 +143,18 @@ fn a_deletion_is_remembered_only_while_a_record_or_a_copy_from_before_it_is_left
 }
 
 #[test]
+fn the_retries_of_a_deleted_topic_stay_cut_off_beside_a_replica_that_has_forgotten_them() {
+    let world = World::open(&FaultFs::new());
+    world.fill(0..2);
+    let end = world.store().max_physical_offset();
+    world.store().delete_topics(&["Plain"]).unwrap();
+    let names = ["Plain", "Audit"].map(rocketmq_store::copies_of);
+    world.store().raise_cutoffs(&names.iter().map(|name| (name.clone(), end)).collect()).unwrap();
+    world.store().lower_cutoffs(&BTreeMap::new()).unwrap();
+    assert_eq!(names.map(|name| world.store().cutoff(&name)), [end, 0]);
+}
+
+#[test]
 fn a_recreated_topic_does_not_see_the_archive_of_the_deleted_one() {
     for can_remove in [true, false] {
         let (world, old) = archived();
