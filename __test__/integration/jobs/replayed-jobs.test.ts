@@ -137,6 +137,18 @@ describe('replayed jobs', { concurrency: true }, () => {
     assert.equal(bodyOf(await nextJob(worker)), 'a')
   })
 
+  it('are not retried once their topic has been deleted', async () => {
+    await using setup = await setUp(['Other'])
+    await using t = await clientsOf(setup.server)
+    await t.replay({ body: 'a' })
+    await using worker = await setup.join(group, 'Other', '*', { invisibleTimeMs: HOUR_MS })
+    const job = await nextJob(worker)
+    await t.admin.topics.delete(topic)
+    await worker.nack(job, { delayMs: 0 })
+    await until('it has left flight', async () => (await setup.lagOf(group)) === 0)
+    assert.deepEqual(await worker.receive({ waitMs: 0 }), [])
+  })
+
   it("are in a new member's first receive()", async () => {
     await using setup = await setUp([])
     await using t = await clientsOf(setup.server)

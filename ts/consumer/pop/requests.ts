@@ -108,7 +108,7 @@ export function isReadInOrder(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX)
 }
 
-/** Whether its broker has read a retry topic in order, so that the queue is closed until all its messages are settled. */
+/** Whether its broker has read a retry topic in order, which closes the queue until its messages are settled. */
 export function closesRetryQueue({ topic, reviveQueueId }: PopCheckpoint): boolean {
   return isReadInOrder(topic) && reviveQueueId === ORDERLY_REVIVE_QUEUE
 }
