@@ -22,9 +22,10 @@ describe('the commands of administration', () => {
 
   describeAdminCommands('at our servers', () => ({ nameServer: server.nameServerAddress }))
 
+  const warningsOf = async (...words: string[]): Promise<string> =>
+    (await succeeds(['topics', ...words, '-n', server.nameServerAddress])).stderr.replaceAll(/\s+/g, ' ')
+
   it('warn of queues that are written to and never read', async () => {
-    const warningsOf = async (...words: string[]): Promise<string> =>
-      (await succeeds(['topics', ...words, '-n', server.nameServerAddress])).stderr.replaceAll(/\s+/g, ' ')
     assert.match(
       await warningsOf('create', 'Half', '-r', '1', '-w', '2'),
       /never read .*2 written, 1 read.*--read-queues 2/

@@ -31,16 +31,17 @@ describe('the console', () => {
     await server.shutdown()
   })
 
+  const pageAt = async (cursor: string): Promise<MessagePage> => {
+    const { status, text } = await ask(`${page.url}/api/messages?topic=Wide&cursor=${encodeURIComponent(cursor)}`)
+    assert.equal(status, 200, text)
+    return JSON.parse(text)
+  }
+
   it('pages through a topic with thousands of queues, also by a link that an earlier release has made', async () => {
     await using admin = await startAdmin(server, { mqClientApiTimeout: 30_000 })
     await admin.topics.create('Wide', { readQueueNums: 3_000, writeQueueNums: 3_000 })
     await using producer = await startProducer(server, { sendMsgTimeout: 30_000 })
     await sendTexts(producer, 'Wide', numbered('wide', 60))
-    const pageAt = async (cursor: string): Promise<MessagePage> => {
-      const { status, text } = await ask(`${page.url}/api/messages?topic=Wide&cursor=${encodeURIComponent(cursor)}`)
-      assert.equal(status, 200, text)
-      return JSON.parse(text)
-    }
     const first = await until('the first page is full', () =>
       pageAt('').then(found => found.rows.length === 50 && found)
     )
