@@ -1,6 +1,6 @@
 /**
  * Fills topics with messages in every state between the steps of a run, deletes them and their groups, and makes them
- * again. Nothing from before a deletion may ever arrive. Its reads are plain requests, and one that fails shows nothing.
+ * again. Nothing from before a deletion may ever arrive. A read that fails shows nothing, and is not repeated.
  */
 import { createHash } from 'node:crypto'
 import { RequestCode } from '../../../ts/remoting/request-code.js'

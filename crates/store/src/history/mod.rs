@@ -183,7 +183,7 @@ impl History {
         self.log.start() as i64
     }
 
-    /// The deleted topics of which nothing is left from before their deletion: no record, no copy of one, and no cutoff.
+    /// The deleted topics that have no record, copy or cutoff left from before their deletion.
     /// What other topics have archived does not count, or one long retention would keep every deletion for as long.
     pub(crate) fn obsolete_deletions(&self) -> Vec<String> {
         // The log first: what leaves it meanwhile is in the archive by then.
