@@ -23,6 +23,12 @@ impl TransactionKey {
     pub(crate) fn of(half: &MessageRecord<'_>) -> Self {
         Self { origin: origin(half), born_ms: half.born_timestamp }
     }
+
+    /// The transaction and the flag of its outcome in 8 bytes. Within one log the offset alone identifies it, so the
+    /// low 12 bits of the time are enough.
+    pub(crate) fn packed_with(self, flag: i32) -> u64 {
+        (self.origin << 16 | (self.born_ms & 0xfff) << 4 | i64::from(flag & 0xf)).cast_unsigned()
+    }
 }
 
 /// The properties of the op message that ends a transaction with this transaction flag.

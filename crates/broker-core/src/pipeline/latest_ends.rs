@@ -4,17 +4,18 @@
 //! half message. The first to [claim](LatestEnds::claim) the transaction stores the end. The other one waits for that.
 //! If it did not, it would be acknowledged while the end is not in the log, and the first request could still fail.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use parking_lot::{Condvar, Mutex};
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::MessageRecord;
+use rocketmq_codec::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 
 use crate::lanes::blocking::check_may_block;
 use crate::message::half_message::{REMEMBERED_ENDS, TransactionKey};
 
 /// The oldest generation is evicted as a whole, so the others have to hold all that must be remembered. With this many,
-/// each fills its table well, and together they take about 3 MB.
+/// each fills its table well, and together they take about 1 MB.
 const GENERATIONS: usize = 4;
 const GENERATION_ENDS: usize = REMEMBERED_ENDS.div_ceil(GENERATIONS - 1);
 
@@ -27,8 +28,8 @@ pub(crate) struct LatestEnds {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The transaction flag of each outcome, by generation. The newest is the first.
-    outcomes: [HashMap<TransactionKey, i32>; GENERATIONS],
+    /// The [packed](TransactionKey::packed_with) outcomes, by generation. The newest is the first.
+    outcomes: [HashSet<u64>; GENERATIONS],
     /// The transactions whose end is being stored.
     claimed: HashSet<TransactionKey>,
 }
@@ -45,6 +46,7 @@ pub(crate) enum Transaction<'a> {
 pub(crate) struct Claim<'a> {
     ends: &'a LatestEnds,
     key: TransactionKey,
+    flag: i32,
     is_stored: bool,
 }
 
@@ -58,8 +60,9 @@ impl LatestEnds {
             check_may_block()?;
             self.claim_released.wait(&mut state);
         }
-        if let Some(known) = state.outcomes.iter().find_map(|generation| generation.get(&key)) {
-            return Ok(Transaction::Ended(*known));
+        let has_ended_with = |flag: &i32| state.outcomes.iter().any(|ends| ends.contains(&key.packed_with(*flag)));
+        if let Some(known) = [TRANSACTION_COMMIT, TRANSACTION_ROLLBACK].into_iter().find(has_ended_with) {
+            return Ok(Transaction::Ended(known));
         }
         if state.outcomes[0].len() >= GENERATION_ENDS {
             state.outcomes.rotate_right(1);
@@ -67,9 +70,9 @@ impl LatestEnds {
         }
         // The outcome is noted before it is stored. If it were noted afterwards, a truncation in between could remove
         // the end from the log, and the transaction would still count as ended.
-        state.outcomes[0].insert(key, flag);
+        state.outcomes[0].insert(key.packed_with(flag));
         state.claimed.insert(key);
-        Ok(Transaction::Open(Claim { ends: self, key, is_stored: false }))
+        Ok(Transaction::Open(Claim { ends: self, key, flag, is_stored: false }))
     }
 
     /// Forgets all ends: a truncation may have removed them.
@@ -90,7 +93,7 @@ impl Drop for Claim<'_> {
         let mut state = self.ends.state.lock();
         if !self.is_stored {
             for generation in &mut state.outcomes {
-                generation.remove(&self.key);
+                generation.remove(&self.key.packed_with(self.flag));
             }
         }
         state.claimed.remove(&self.key);
