@@ -102,7 +102,12 @@ function excuseReportedExpiry(
   stored: number
 ): void {
   if (!subscriber.expiryReports.has(`${queue}`)) return
-  for (const entry of subscriber.unfinished(queue).filter(({ offset }) => offset < stored)) {
+  // An orderly member gets the message after the expired ones before it has stored an offset past them.
+  const delivered = subscriber.isOrderly
+    ? queue.entries.filter(entry => subscriber.firstDeliveredAt.has(keyOf(entry)))
+    : []
+  const passed = Math.max(stored, delivered.at(-1)?.offset ?? 0)
+  for (const entry of subscriber.unfinished(queue).filter(({ offset }) => offset < passed)) {
     if (retention.mayHaveDropped(entry, model.time, hadFullDisk)) subscriber.expire(queue, entry)
   }
 }
