@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { MINUTE, SECOND } from '../model/time.js'
+import { followElections } from '../oracle/replicas.js'
 import { Violation } from '../oracle/violation.js'
 import { hasGroup } from '../steps/groups.js'
 import { confirm, passTime } from '../steps/recovery.js'
@@ -132,7 +133,7 @@ export class PassingUser {
 
   async #recreateTopic(topic: string): Promise<void> {
     const { world } = this
-    await confirm(world, `deleting topic ${topic}`, async () => {
+    await this.#delete(`topic ${topic}`, async () => {
       if (await brokerHas(world, topic)) await world.admin.topics.delete(topic)
     })
     for (const body of this.#sent.get(topic)!.splice(0)) this.#deleted.add(body)
@@ -142,7 +143,7 @@ export class PassingUser {
 
   async #recreatePullGroup(): Promise<void> {
     const { world } = this
-    await confirm(world, `deleting group ${PULL_GROUP}`, async () => {
+    await this.#delete(`group ${PULL_GROUP}`, async () => {
       // A repetition deletes the retry topic too, if the first attempt has ended before that.
       if (!(await hasGroup(world, PULL_GROUP))) await world.admin.groups.create(PULL_GROUP)
       await world.admin.groups.delete(PULL_GROUP, { offsets: true })
@@ -150,6 +151,13 @@ export class PassingUser {
     for (const body of this.#sentBack.splice(0)) this.#deletedRetries.add(body)
     world.trace.count('passing: deleted', PULL_GROUP)
     await this.#createGroup(PULL_GROUP)
+  }
+
+  /** A master that does not know yet that it was replaced has not heard of the deletion, so it is not asked again. */
+  async #delete(what: string, deletion: () => Promise<void>): Promise<void> {
+    const { world } = this
+    await confirm(world, `deleting ${what}`, deletion)
+    if (world.mode === 'replicated') await world.wait.retry('finding the master', () => followElections(world))
   }
 
   #createTopic(topic: string): Promise<void> {
