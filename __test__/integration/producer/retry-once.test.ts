@@ -79,6 +79,21 @@ describe('a send whose response is lost', { concurrency: 3 }, () => {
     assert.equal(setup.proxy.broken, 2)
   })
 
+  it('makes a list wait for the quota that its own first request has used up', async () => {
+    await using setup = await setUp()
+    await setup.admin.quotas.set({ topic }, { sendMessagesPerSecond: 5 })
+    await using producer = await startProducer(setup.server, { ...PATIENT, retryTimesWhenSendFailed: 1 })
+    const bodies = numbered('lost', 20)
+    const [queue] = await producer.fetchPublishMessageQueues(topic)
+    setup.proxy.loseResponse('lost')
+    await producer.sendBatch(
+      bodies.map(body => ({ topic, body })),
+      { messageQueue: queue! }
+    )
+    assert.deepEqual(await bodiesIn(setup.admin, topic), bodies)
+    assert.equal(setup.proxy.broken, 1)
+  })
+
   it('is found behind more of the log than is read at a time, and after a restart', async () => {
     await using setup = await setUp()
     await using producer = await startProducer(setup.server, PATIENT)

@@ -524,7 +524,9 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const { bulk } = this.#plan
     if (bulk === undefined) return false
     if (!isOverRate(error)) return hasCause(error, 'overloaded')
-    return bulk.waitsForQuota && (bulk.outlastsShutdown || !this.#sender.isClosing)
+    // A refusal of the whole list is no longer possible once a part of it may be stored.
+    const hasBegun = bulk.waitsForQuota || this.#attempts?.mayBeStored === true
+    return hasBegun && (bulk.outlastsShutdown || !this.#sender.isClosing)
   }
 
   /** A list with more messages than a host's rate allows is refused for ever, so `sendBatch()` has to split it. */
