@@ -20,18 +20,21 @@ pub(crate) fn key(topic: &[u8], unique: &[u8]) -> u64 {
     Hash::oneshot_with_seed(Hash::oneshot(topic), unique)
 }
 
-/// Adds the records for the messages with these keys, whose windows end by `until_ms`.
+/// Adds the records for the messages with these keys, which hold their ids for at most `window_ms`.
 pub(crate) fn add_to(
     batch: &mut Batch,
     (store, host): (&MessageStore, HostAddr),
     keys: &[u64],
-    (now_ms, until_ms): (i64, i64),
+    (now_ms, window_ms): (i64, i64),
 ) -> Result<(), Refusal> {
+    // The clock may have been set back since an id was taken, while the log's time never decreases.
+    let freed_ms = now_ms.max(store.last_store_timestamp());
+    let until_ms = freed_ms.saturating_add(window_ms);
     for keys in keys.chunks(KEYS_PER_RECORD) {
         let numbers = [until_ms.cast_unsigned()].into_iter().chain(keys.iter().copied());
         let (body, queue) =
             (Vec::from_iter(numbers.flat_map(u64::to_be_bytes)), store.queue(RELEASE_TOPIC, 0).map_err(store_error)?);
-        let record = InnerMessage::new(RELEASE_TOPIC, &body, String::new(), host, now_ms);
+        let record = InnerMessage::new(RELEASE_TOPIC, &body, String::new(), host, freed_ms);
         batch
             .push(store, None, &queue, InnerMessage { prepared_transaction_offset: MARK, ..record })
             .map_err(Refusal::system_error)?;

@@ -346,3 +346,16 @@ fn the_counters_of_a_deleted_topic_are_dropped() {
         metrics.contains("Kept") && !metrics.contains("Deleted")
     });
 }
+
+#[test]
+fn a_recall_frees_the_deduplication_id_although_the_clock_was_set_back() {
+    let (clock, server) = start();
+    let mut peer = server.connect();
+    let with_id =
+        |unique: &str| format!("UNIQ_KEY\u{1}{unique}\u{2}{}\u{1}id\u{2}", properties::name::DEDUPLICATION_ID);
+    let sent = peer.send("T", 0, b"recalled", &format!("{}TIMER_DELAY_SEC\u{1}3600\u{2}", with_id("A")));
+    clock.set_wall_ms(START_MS - 600_000);
+    assert_eq!(recall(&mut peer, "T", sent.field("recallHandle")).code, response_code::SUCCESS);
+    assert_eq!(peer.send("T", 0, b"again", &with_id("B")).code, response_code::SUCCESS);
+    assert_eq!(bodies(&mut peer, "T"), ["again"]);
+}

@@ -78,9 +78,9 @@ impl Holders {
             })?;
         }
         for keys in keys.chunks(64 * 1024) {
-            let (mut batch, times) = (Batch::default(), (now_ms, now_ms.saturating_add(window_ms)));
+            let mut batch = Batch::default();
             batch.records.use_disk_reserve();
-            release::add_to(&mut batch, (store, core.meta.advertised().store_host), keys, times)?;
+            release::add_to(&mut batch, (store, core.meta.advertised().store_host), keys, (now_ms, window_ms))?;
             core.writer.append(&mut batch).map_err(|refusal| {
                 format!(
                     "topic {topic} is purged, but its deduplication ids stay taken until their window ends: {}",

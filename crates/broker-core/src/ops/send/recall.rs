@@ -86,7 +86,7 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
     delivery.schedule(InnerMessage { born_host: recall.peer.into(), ..marker })?;
     if core.writer.deduplication.may_have_ids(core.store.max_physical_offset()) {
         let key = release::key(handle.topic.as_bytes(), handle.message_id.as_bytes());
-        let times = (now_ms, now_ms.saturating_add(topic.deduplication().window_ms));
+        let times = (now_ms, topic.deduplication().window_ms);
         release::add_to(&mut delivery.batch, (&core.store, core.meta.advertised().store_host), &[key], times)?;
     }
     let ticket = delivery.commit()?;
