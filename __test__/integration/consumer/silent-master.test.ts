@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin, Producer, Server } from '../../../ts/index.js'
-import { MessageQueue, NameServer, PushConsumer, startServer } from '../../../ts/index.js'
+import { MessageQueue, NameServer, PushConsumer, VirtualClock, startServer } from '../../../ts/index.js'
 import { KILLED, OUTAGE, UNACKNOWLEDGED, allowInFile } from '../../support/background-errors.js'
 import { start } from '../../support/checks/added-queues.js'
 import { type Cli, spawnCli } from '../../support/cli.js'
@@ -11,6 +11,8 @@ import { numbered, startAdmin, startProducer } from '../../support/clients/clien
 import { KINDS, untilArrived } from '../../support/clients/consumer-kinds.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { freePorts } from '../../support/ports.js'
+import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
 
 allowInFile(OUTAGE, UNACKNOWLEDGED, KILLED)
@@ -152,4 +154,33 @@ it('the pops that a frozen master does not respond to keep no workers from the o
   freeze()
   const enough = calls.a + 20
   await until('the other master is consumed', () => calls.a > enough, { timeoutMs: 20_000 }).finally(thaw)
+})
+
+/** Like Apache's broker, the one behind it does not report its time. */
+class TimelessProxy extends TcpProxy {
+  protected override intercept({ down }: Connection): void {
+    down.onBytes = bytes => down.pass(Buffer.from(bytes.toString('latin1').replaceAll('nowMs', 'other'), 'latin1'))
+  }
+}
+
+it('a group that starts beside a frozen master skips nothing on a master whose clock is behind', async t => {
+  const topic = 'Behind'
+  using proxy = await new TimelessProxy().listen()
+  const { port } = await freePorts()
+  proxy.target = port
+  const [clock, config] = [new VirtualClock(Date.now() - 60_000), { brokerName: 'c', advertisedPort: proxy.port }]
+  const c = await startServer({ nameServers: [nameServer.address], port, clock, config })
+  t.after(() => c.shutdown())
+  await until('it has registered', async () => (await admin.brokers.list()).length === 3)
+  await addQueues(topic, 'b')
+  const [used] = await addQueues(topic, 'c')
+  await send(used, 'old')
+  t.after(thaw)
+  freeze()
+  await using member = await startMember('concurrent', [used])
+  await send(used, 'early')
+  thaw()
+  clock.advance('2m')
+  await send(used, 'late')
+  assert.deepEqual((await untilArrived(member, ['late'])).toSorted(), ['early', 'late'])
 })

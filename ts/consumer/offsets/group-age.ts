@@ -56,6 +56,8 @@ export class GroupAge {
   foundMs: number | undefined
   /** The earliest time in the notes that this member has read or written, in epoch milliseconds. */
   notedMs: number | undefined
+  /** By queue key, the ends that the masters with a note had before this member's `start()` resolved. */
+  readonly endsAtStart = new Map<string, number>()
   readonly #context: AgeContext
   readonly #topic: string
   readonly #masters = new Map<string, Master>()
@@ -103,6 +105,10 @@ export class GroupAge {
   /** Stores the note on the master of this queue, if the group needs notes. @throws as {@link hadOffsetsBeside} */
   async noteBeside(mq: MessageQueue): Promise<void> {
     if (this.#needsNotes && this.#isNew !== false) await this.#note(this.#masterOf(mq))
+  }
+
+  isNotedBeside(mq: MessageQueue): boolean {
+    return this.#masterOf(mq).noting !== undefined
   }
 
   /** A master may not get the group's first offsets, although the others do. */

@@ -109,12 +109,25 @@ export class StartOffset {
     const age = this.#ageOf(mq)
     // A master with offsets shows that the group is old, or that it has a note already.
     if (await age.hadOffsetsAtFirst()) return
-    if ((await age.isNewSoFar(mq)) !== true) return age.noteAll()
+    if ((await age.isNewSoFar(mq)) !== true) return this.#noteStart(age, queues)
     const { routes } = this.#instance
     const reachable = queues.filter(each => !this.#instance.isMasterSick(routes.brokerNameOf(each)))
     if (reachable.length < queues.length || routes.get(mq.topic)?.absent !== undefined) age.requireNotes()
-    await age.noteAll()
+    await this.#noteStart(age, queues)
     await age.noteUnlessPrompt(this.pin(reachable))
+  }
+
+  /**
+   * A note has a time, which Apache's broker compares with its own clock. If that is behind, the group would skip what
+   * is sent just after `start()`, so this member also keeps the current ends.
+   */
+  async #noteStart(age: GroupAge, queues: readonly MessageQueue[]): Promise<void> {
+    await age.noteAll()
+    const noted = queues.filter(mq => this.isStarting && age.isNotedBeside(mq))
+    await mapPaced(noted, async mq => {
+      const end = await maxOffset(this.#instance, mq, undefined)
+      if (this.isStarting) age.endsAtStart.set(mq.key, end.toNumber())
+    })
   }
 
   /**
@@ -283,8 +296,9 @@ export class StartOffset {
   async #endWhenSubscribed(mq: MessageQueue): Promise<number> {
     const end = this.startsAtCurrentEnd(mq) ? await maxOffset(this.#instance, mq, undefined) : undefined
     if (end !== undefined && this.startsAtCurrentEnd(mq)) return end.toNumber()
-    const { sinceMs, notedMs = Infinity } = this.#ageOf(mq)
+    const { sinceMs, notedMs = Infinity, endsAtStart } = this.#ageOf(mq)
     const momentMs = Math.min(sinceMs, timers.now() - (Date.now() - notedMs))
-    return (await offsetSince(this.#instance, mq, momentMs, undefined)).toNumber()
+    const byTime = await offsetSince(this.#instance, mq, momentMs, undefined)
+    return Math.min(byTime.toNumber(), endsAtStart.get(mq.key) ?? Infinity)
   }
 }
