@@ -149,6 +149,30 @@ describe('replayed jobs', { concurrency: true }, () => {
     assert.deepEqual(await worker.receive({ waitMs: 0 }), [])
   })
 
+  it('leave the lag with their topic, also while they run or wait for a retry', async () => {
+    await using setup = await setUp(['Other'])
+    await using t = await clientsOf(setup.server)
+    await t.replay(...['failed', 'running', 'unread'].map(body => ({ body })))
+    await using worker = await setup.join(group, 'Other', '*', { invisibleTimeMs: HOUR_MS })
+    await worker.nack(await nextJob(worker), { delayMs: HOUR_MS })
+    await nextJob(worker)
+    assert.equal(await setup.lagOf(group), 3)
+    await t.admin.topics.delete(topic)
+    assert.equal(await setup.lagOf(group), 0)
+  })
+
+  it("are not assigned to Java's member, which would pull them, while another member pops them", async () => {
+    await using setup = await setUp([])
+    await using t = await clientsOf(setup.server)
+    await t.replay({ body: 'a' })
+    await using worker = await t.join()
+    const [{ clientId }] = (await t.admin.groups.members(group))!.connections
+    const query = { topic: retryTopic, consumerGroup: group, clientId, strategyName: 'AVG', messageModel: 'CLUSTERING' }
+    const { body } = await setup.raw(RequestCode.QUERY_ASSIGNMENT, {}, Buffer.from(JSON.stringify(query)))
+    assert.deepEqual(JSON.parse(String(body)).messageQueueAssignments, [])
+    assert.equal(bodyOf(await nextJob(worker)), 'a')
+  })
+
   it("are in a new member's first receive()", async () => {
     await using setup = await setUp([])
     await using t = await clientsOf(setup.server)

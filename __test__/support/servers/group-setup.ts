@@ -38,11 +38,12 @@ export async function setUp(topics: readonly string[], options: ServerOptions = 
     await consumer.start()
     return consumer
   }
-  const raw = (code: number, fields: Record<string, unknown>) =>
+  const raw = (code: number, fields: Record<string, unknown>, body?: Uint8Array) =>
     rawCommand(
       portOf(server),
       code,
-      Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, `${value}`]))
+      Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, `${value}`])),
+      body
     )
   const lagOf = async (group: string) => (await admin.groups.lag(group)).lag.toNumber()
 

@@ -34,11 +34,13 @@ pub struct BelowFloor;
 
 impl Level {
     /// That of this release.
-    pub const OWN: Self = Self(8);
+    pub const OWN: Self = Self(9);
     /// From here on, a node tells what it and its cluster demand of clients.
     pub const TELLS_CHECKS: Self = Self(7);
     /// From here on, a master enforces the limits of a lite group.
     pub const LIMITS_LITE_GROUPS: Self = Self(8);
+    /// From here on, a master revives a message of `%RETRY%<group>` into that topic.
+    pub const PUTS_RETRIES_BACK: Self = Self(9);
     /// That of 0.6.0, the oldest release that this one works with.
     pub const FLOOR: Self = Self(6);
     const OLDER: Self = Self(5);

@@ -12,8 +12,8 @@ use std::ops::Range;
 use parking_lot::Mutex;
 use rocketmq_store::{MessageStore, copies_of};
 
-use super::Groups;
 use super::checkpoints::SourceName;
+use super::{Groups, retries};
 use crate::error::Attempt;
 use crate::message::origin::Origin;
 use crate::message::queue_entries::visit_entries;
@@ -64,6 +64,9 @@ pub(crate) struct Backlog {
     pub(crate) start: i64,
     /// How many of the later messages are dropped retries.
     pub(crate) dropped: i64,
+    /// How many others it has popped and not acknowledged. They lie before its offset, unlike those of a pull or of an
+    /// orderly pop.
+    pub(crate) popped: i64,
 }
 
 /// Where the dropped retries are in the queues of the groups that have not read past them.
@@ -87,13 +90,26 @@ struct Examined {
 impl Groups {
     /// A group's backlog from an offset on, without the retries that a deletion or a purge has dropped. Blocks.
     pub(crate) fn backlog(&self, group: &str, topic: &str, queue_id: i32, from: i64) -> Attempt<Backlog> {
-        let (store, mut backlog) = (&self.writer.store, Backlog { start: from, dropped: 0 });
-        if names::pull_owner(topic) != Some(group) || from >= store.max_offset(topic, queue_id)? {
+        // A broker that serves no pops has none in flight.
+        let popped = self.checkpoints.in_flight(group, topic, queue_id).unwrap_or(0);
+        let (store, mut backlog) = (&self.writer.store, Backlog { start: from, dropped: 0, popped });
+        if !retries::is_own_topic(topic, group) {
             return Ok(backlog);
         }
-        let first = from.max(store.min_offset(topic, queue_id)?);
-        for run in self.dropped_retries.find(store, &SourceName::new(group, topic, queue_id), first)? {
-            if run.start == backlog.start {
+        let source = SourceName::new(group, topic, queue_id);
+        let in_flight = self.checkpoints.offsets_in_flight(&source);
+        let first = in_flight.iter().copied().fold(from, i64::min);
+        if first >= store.max_offset(topic, queue_id)? {
+            return Ok(backlog);
+        }
+        let runs = self.dropped_retries.find(store, &source, first.max(store.min_offset(topic, queue_id)?))?;
+        let is_dropped = |offset: i64| {
+            let next_run = runs.get(runs.partition_point(|run| run.end <= offset));
+            next_run.is_some_and(|run| run.start <= offset)
+        };
+        backlog.popped = in_flight.into_iter().filter(|offset| !is_dropped(*offset)).count() as i64;
+        for run in runs.iter().filter(|run| run.end > from) {
+            if run.start <= backlog.start {
                 backlog.start = run.end;
             } else {
                 backlog.dropped += run.end - run.start;

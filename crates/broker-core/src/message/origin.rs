@@ -66,9 +66,11 @@ impl<'a> Origin<'a> {
 
     /// The topic that the message was sent to. That of a dead letter which another group has read is the dead letter topic.
     pub(crate) fn topic(&self) -> &'a str {
-        match self.popped_by {
-            Some(group) => names::pop_origin(self.place, group).0,
-            None => self.named_topic.unwrap_or(self.place),
+        let read_from = self.popped_by.map(|group| (names::pop_origin(self.place, group).0, group));
+        match read_from {
+            // A master of an earlier release revives the messages of the group's retry topic like those of any other.
+            Some((topic, group)) if names::pull_owner(topic) != Some(group) => topic,
+            _ => self.named_topic.unwrap_or(self.place),
         }
     }
 
@@ -121,6 +123,7 @@ mod tests {
             ("%RETRY%g", "REAL_TOPIC=%RETRY%g RETRY_TOPIC=T"),
             ("%RETRY%g_T", "REAL_TOPIC=T ORIGIN_GROUP=g"),
             ("%RETRY%g+T", "ORIGIN_GROUP=g"),
+            ("%RETRY%g_%RETRY%g", "ORIGIN_GROUP=g RETRY_TOPIC=T"),
             ("%DLQ%g", "ORIGIN_GROUP=g RETRY_TOPIC=T"),
             ("%DLQ%g", "DLQ_ORIGIN_TOPIC=T"),
         ] {

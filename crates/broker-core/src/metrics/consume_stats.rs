@@ -7,7 +7,6 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::body::MessageQueueKey;
 use serde::Serialize;
 
-use super::lag::popped_in_flight;
 use super::lite::{Progress, bound_groups, progress};
 use super::queues::{check_stats_queues, store_time};
 use crate::context::Core;
@@ -122,13 +121,13 @@ fn consume_stats(
         let committed = core.meta.offsets.backlog_start(group, topic.name(), queue_id).unwrap_or(0);
         // Tools subtract the offsets, so these leave out the dropped retries. Neither may rise past a message that
         // waits, because tools also store them as a group's offset.
-        let Backlog { start: committed, dropped } =
+        let Backlog { start: committed, dropped, popped } =
             core.groups.backlog(group, topic.name(), queue_id, committed).map_err(store_error)?;
         let broker_offset = core.store.max_offset(topic.name(), queue_id).map_err(store_error)? - dropped;
         let pulled_to = topic.stats().pulled_to(group, queue_id);
         // A pop moves the offset at once. Tools show these differences as lag and in-flight count, so they must include
         // the popped messages.
-        let consumer_offset = (committed - popped_in_flight(core, group, topic.name(), queue_id)).max(0);
+        let consumer_offset = (committed - popped).max(0);
         let wrapper = OffsetWrapper {
             broker_offset,
             consumer_offset,

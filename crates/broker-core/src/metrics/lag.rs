@@ -42,12 +42,6 @@ impl Lag {
 /// Name of a metric, its help text, and its value.
 type Gauge = (&'static str, &'static str, fn(&Lag) -> i64);
 
-/// How many messages a group has popped from a queue and not acknowledged. They lie before its offset, unlike those of a pull or of an
-/// orderly pop.
-pub(super) fn popped_in_flight(core: &Core, group: &str, topic: &str, queue_id: i32) -> i64 {
-    core.groups.checkpoints.in_flight(group, topic, queue_id).unwrap_or(0)
-}
-
 pub(super) fn write_lags(core: &Core, page: &mut Page) {
     let mut pairs: BTreeSet<(String, String)> = core.meta.offsets.pairs().collect();
     for (group, view) in core.clients.consumers.views() {
@@ -113,7 +107,7 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
         let (min, max) = core.store.offsets(&queue);
         let offset = core.meta.offsets.backlog_start(&all.group, &all.topic, queue_id).unwrap_or(min);
         all.expired += (min - offset).max(0);
-        let Backlog { start: consumed, dropped } =
+        let Backlog { start: consumed, dropped, popped } =
             core.groups.backlog(&all.group, &all.topic, queue_id, offset.clamp(min, max)).ok()?;
         let max = (max - dropped).max(consumed);
         // What the group's filter rejects is no work, although the group has not committed past it yet.
@@ -123,7 +117,6 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
             Ok(Some(stored_ms)) if offset < max => now_ms - stored_ms,
             _ => 0,
         };
-        let popped = popped_in_flight(core, &all.group, &all.topic, queue_id);
         all.lag_ms = all.lag_ms.max(waits_ms((consumed - popped).max(min)));
         all.queueing_ms = all.queueing_ms.max(waits_ms(pulled));
         all.lag += max - consumed + popped;

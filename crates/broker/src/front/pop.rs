@@ -116,7 +116,7 @@ fn typed(
         invisible_time: request.invisible_time,
         wait: Duration::from_millis(request.poll_time.try_into().unwrap_or_default()),
         from_start: request.init_mode == 0,
-        orderly: request.order && request.any_order != Some(true),
+        orderly: request.order && !(request.any_order == Some(true) && pop::allows_any_order(core)),
         attempt_id: request.attempt_id.as_deref().map(Into::into),
         is_renewed: request.renews == Some(true),
         reports_gaps: request.reports_gaps == Some(true),

@@ -7,6 +7,7 @@ use rocketmq_codec::body::{
 };
 
 use crate::context::Core;
+use crate::group::retries;
 use crate::limits::MAX_RESPONSE_QUEUES;
 use crate::meta::request_modes::RequestMode;
 
@@ -17,6 +18,8 @@ pub struct AssignmentQuery {
     mode: RequestMode,
     /// Sorted.
     client_ids: Vec<String>,
+    /// The member would pull the group's retry topic while others pop it, so both would get its messages.
+    is_left_to_pops: bool,
 }
 
 impl AssignmentQuery {
@@ -28,7 +31,14 @@ impl AssignmentQuery {
         let mut client_ids = core.clients.consumers.client_ids(&request.consumer_group);
         client_ids.sort_unstable();
         let mode = core.meta.request_modes.get(&core.meta.config(), &request.consumer_group, &request.topic);
-        Ok(Self { request, mode, client_ids })
+        let is_popped = || {
+            let reading = core.clients.consumers.reading(&request.consumer_group);
+            reading.is_some_and(|reading| reading.pop_filters.iter().any(|filter| filter.data.topic == request.topic))
+        };
+        let is_left_to_pops = mode.mode == MessageRequestMode::Pull
+            && retries::is_own_topic(&request.topic, &request.consumer_group)
+            && is_popped();
+        Ok(Self { request, mode, client_ids, is_left_to_pops })
     }
 
     /// The topic whose route is needed.
@@ -38,6 +48,9 @@ impl AssignmentQuery {
 
     /// The member's share of the route's queues. `None` means that it keeps its current ones.
     pub fn assign(&self, route: &TopicRouteData) -> Option<Vec<MessageQueueAssignment>> {
+        if self.is_left_to_pops {
+            return Some(Vec::new());
+        }
         let queues = assign_queues(&self.request, &self.mode, &queues_of(self.topic(), route)?, &self.client_ids)?;
         let assign = |message_queue| MessageQueueAssignment { message_queue, mode: self.mode.mode };
         Some(queues.into_iter().map(assign).collect())

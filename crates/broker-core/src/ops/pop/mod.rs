@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use rocketmq_auth::Actions;
+use rocketmq_codec::level::Level;
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Unparker, event_loop};
@@ -121,6 +122,12 @@ pub fn subscription(
     let parsed = Subscription::parse(topic, expression, expression_type).map_err(|cause| invalid(&cause))?;
     refuse_unless_filtered_by(core, &parsed.data.expression_type).map_err(|refusal| invalid(&refusal.remark))?;
     Ok(Arc::new(parsed))
+}
+
+/// Whether a group's retry topic may be popped without order. An earlier release that became the master would revive
+/// those messages into a topic for which its own clients cannot acknowledge.
+pub fn allows_any_order(core: &Core) -> bool {
+    core.writer.replicas.slave_below(Level::PUTS_RETRIES_BACK).is_none()
 }
 
 /// Reads what a pop would get, and changes nothing.

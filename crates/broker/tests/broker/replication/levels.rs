@@ -106,3 +106,20 @@ fn a_lite_group_takes_limits_only_once_every_replica_would_enforce_them() {
     announce("8");
     assert_eq!(limit().code, SUCCESS);
 }
+
+#[test]
+fn a_retry_topic_is_popped_without_order_only_once_every_replica_would_revive_into_it() {
+    let (_controller, master, _slave) = pair("");
+    let mut peer = master.peer();
+    let mut is_in_order_beside = |level, topic, group| {
+        let announcement = [("brokerId", "2"), ("part", "address"), ("protocolLevel", level)];
+        assert_eq!(master.call(EXCHANGE_BROKER_HA_INFO, &announcement).code, SUCCESS);
+        assert_eq!(peer.send(topic, 0, b"replay", "").code, SUCCESS);
+        let fields = [("consumerGroup", group), ("topic", topic), ("order", "true"), ("anyOrder", "true")];
+        let popped = peer.call(POP_MESSAGE, &crate::pop::client::pop_fields(&fields), &[]);
+        assert_eq!(popped.code, SUCCESS, "{popped:?}");
+        popped.field("reviveQid") == "999"
+    };
+    assert!(is_in_order_beside("8", "%RETRY%A", "A"));
+    assert!(!is_in_order_beside("9", "%RETRY%B", "B"));
+}
