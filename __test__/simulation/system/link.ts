@@ -1,7 +1,8 @@
 import { NetworkLink } from '../../support/network-link.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 
-const HEARTBEAT = /"clientID":"[^"@]*@([^"@]+)/
+/** In a heartbeat, and in a request for locks, which comes first after a reconnect. */
+const CLIENT_ID = /"clientI[Dd]":"[^"@]*@([^"@]+)/
 
 /** Names the two ends of a link's connections, so that the network between them can be cut. */
 export interface Wiring {
@@ -32,7 +33,7 @@ export class Link {
   /** The last one serves. The others keep their ports, so that no other run gets them. */
   readonly #entrances: Entrance[] = []
   readonly #clientOf = new WeakMap<Connection, () => string | undefined>()
-  /** Known from a connection's first heartbeat on. */
+  /** Known from the first request on that names the client. */
   readonly #instanceNameOf = new WeakMap<Connection, () => string | undefined>()
   #hangs = false
   /** Set while the responses to sends are held: the connections that have one, and who waits for the first. */
@@ -104,7 +105,7 @@ export class Link {
     this.release()
   }
 
-  /** Like {@link hang}, for the connections of one client, from their first heartbeat on. `undefined` ends it. */
+  /** Like {@link hang}, for the connections of one client, once they have named it. `undefined` ends it. */
   stall(instanceName: string | undefined): void {
     this.#stalledClient = instanceName
     this.release()
@@ -151,7 +152,7 @@ export class Link {
     down.isHeld = () => this.#heldSends?.connections.has(connection) || isBlocked(wiring?.server, client())
     up.onBytes = bytes => {
       firstBytes ??= bytes
-      instanceName ??= HEARTBEAT.exec(bytes.toString('latin1'))?.[1]
+      instanceName ??= CLIENT_ID.exec(bytes.toString('latin1'))?.[1]
       up.pass(bytes)
     }
     down.onBytes = bytes => {
