@@ -63,12 +63,13 @@ const OWN_OPTIONS = {
   /** The compression level: 0 to 9 for ZLIB, 1 to 22 for ZSTD. LZ4 has none. @default 5 */
   compressLevel: int(5, 0, 22),
   /**
-   * The number of retries that could make a duplicate or follow a lasting refusal, for a send that returns a promise.
-   * Other attempts are repeated until the timeout. With 0, a send is repeated only if it has reached no broker.
+   * The number of retries that could make a duplicate or follow a lasting refusal, for a send that returns a promise,
+   * a list or a stream. Other attempts are repeated until the timeout. With 0, a temporary failure ends a send too,
+   * unless it has reached no broker, or belongs to a list or stream that a busy broker or a quota only slows down.
    * @default 2
    */
   retryTimesWhenSendFailed: int(2, 0, 100),
-  /** As `retryTimesWhenSendFailed`, for a send with a callback and for streams. @default 2 */
+  /** As `retryTimesWhenSendFailed`, for a send with a callback. @default 2 */
   retryTimesWhenSendAsyncFailed: int(2, 0, 100),
   /**
    * Temporarily avoids brokers that were slow or failed; see `latencyMax` and `notAvailableDuration`.

@@ -3,10 +3,10 @@ import { bool, int } from '../../options.js'
 /** Options of automatic batching (`client/producer/ProduceAccumulator.java`, names of `DefaultMQProducer.java`). */
 export const AUTO_BATCH_OPTIONS = {
   /**
-   * How concurrent sends share requests on Apache's broker. Omitting this option is not the same as passing `false`. If
-   * you omit it, the sends for one queue share a request, and none waits for others. With `true`, they also fill one
-   * queue at a time, and may linger under load. If you pass `false`, each send has its own request.
-   * @default false
+   * How concurrent sends share requests on Apache's broker. If it is not set, the sends for one queue share a request,
+   * and none waits for others. With `true`, they also fill one queue at a time, and may linger under load. With `false`,
+   * each send has its own request.
+   * @default not set
    */
   autoBatch: bool(false),
   /**
