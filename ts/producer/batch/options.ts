@@ -4,8 +4,8 @@ import { bool, int } from '../../options.js'
 export const AUTO_BATCH_OPTIONS = {
   /**
    * How concurrent sends share requests on Apache's broker. If it is not set, the sends for one queue share a request,
-   * and none waits for others. With `true`, they also fill one queue at a time, and may linger under load. With `false`,
-   * each send has its own request.
+   * and none waits for others. With `true`, they also fill one queue at a time, and may linger under load. With
+   * `false`, each send has its own request.
    * @default not set
    */
   autoBatch: bool(false),
