@@ -40,7 +40,8 @@ export function ownTurn(): Promise<void> {
 /**
  * Paces calls that run side by side. {@link mustYield} cannot see what a call computes after an `await`, because all
  * the others have started by then. So calls start in waves, and the time that a wave's microtasks take sizes the next
- * one.
+ * one. The event loop can still be blocked once when quick calls suddenly become slow, or when the I/O of many calls
+ * completes together.
  */
 export class CallPacer {
   /** How many calls of a wave may start. */

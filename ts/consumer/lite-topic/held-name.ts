@@ -46,7 +46,10 @@ export class HeldName extends PoppedMessages {
     return this.#canHandBack
   }
 
-  /** Whether its remaining messages should go back to the broker, so that other lite topics get the worker. */
+  /**
+   * Whether its remaining messages should go back to the broker, so that other lite topics get the worker. Idle workers
+   * make no difference: the member cannot see whether the group's `maxInFlight` keeps others waiting at the broker.
+   */
   get hasOverrun(): boolean {
     return this.#canHandBack && this.spentMs > OVERRUN_MS
   }

@@ -37,6 +37,7 @@ export class Links implements Popping, LinkOwner {
   /**
    * The links whose lite topics have gone back for lack of a worker. Each gets one pop alone, in this order. Otherwise
    * the broker that responds first would get every free worker, and the lite topics of the others would always go back.
+   * A lasting order among the brokers would make free workers wait for the slowest.
    */
   readonly #passedOver = new Set<Link>()
   readonly #search: TopicSearch

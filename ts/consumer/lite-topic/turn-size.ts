@@ -11,7 +11,8 @@ const DECAY = 0.75
 
 /**
  * How many messages of one lite topic to ask for: as many as the member has lately finished in {@link TURN_MS}. So slow
- * jobs alternate singly, and quick streams keep their batches.
+ * jobs alternate singly, and quick streams keep their batches. It goes by the average of all lite topics, because
+ * the member does not know which one a pop will bring. A slow one among quick ones thus overruns its turn.
  */
 export class TurnSize {
   // The first turn has one message, because nothing is known of the listener yet.
