@@ -142,7 +142,8 @@ impl Firings {
 
     /// How far the schedules have fired by the whole log. For a master, before its first firing.
     pub(crate) fn read_progress(&self) -> Result<ScheduleProgress, Refusal> {
-        // A start would skip the next firings otherwise.
+        // The saved position may lie past the end of a log that was truncated. Unless the file is written now, the next
+        // start would resume there, and miss the firings that this master appends before it.
         if self.file.saved().is_invalid {
             self.file.save(&self.writer.store, |out| self.write(out)).map_err(Refusal::system_error)?;
         }

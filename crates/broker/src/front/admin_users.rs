@@ -110,10 +110,12 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 
 /// Responds once the change is on disk, in force and confirmed. Blocks.
 ///
-/// A master that is not the keeper passes them on. A slave of the first replica group takes them until it next fetches
-/// the users, because tools send them to every replica, as Apache's do not replicate users. Two fields are not
-/// Apache's: with `asMaster` the caller takes this broker for the master, and with `isRepeated` it has sent the change
-/// before.
+/// A master that is not the keeper passes the change on to the keeper. Apache's brokers do not replicate users, so its
+/// tools send a change to every replica. A slave of the first replica group therefore accepts the change too, and keeps
+/// it until it next fetches the users.
+///
+/// Two fields of the request are not Apache's. With `asMaster` the caller takes this broker for the master, and with
+/// `isRepeated` the caller has sent the change before.
 pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, request, user, .. } = *call;
     let (state, caller) = (&*front.state, call.caller());
