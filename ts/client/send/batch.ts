@@ -25,7 +25,7 @@ export interface Attempt {
   readonly content: SendContent
   readonly plan: SendPlan
   readonly mode: SendMode
-  readonly place: Destination
+  readonly destination: Destination
   /** Its place in the order of the calls. */
   readonly serial: number
   /** The time that the send has left, and that of this attempt, which may be less. */
@@ -143,10 +143,10 @@ export abstract class Batch implements AbortListener {
     if ((traits & Trait.IsSend) !== 0) return recipient as Send
     const { signal, observer, trace, bulk } = positions.plans[position] ?? {}
     const plan = { timeoutMs: positions.get(position, Column.TimeoutMs), signal, observer, trace, bulk }
-    const place = Destination.at(sender, positions.queues[position]!, bindingOf(traits))
+    const destination = Destination.at(sender, positions.queues[position]!, bindingOf(traits))
     const mode = (traits & Trait.HasCallback) === 0 ? 'promise' : 'callback'
     const content = this.#contentAt(position)
-    const send = new Send(sender, content, plan, mode, recipient as Waiter, place, this.spentMs(position))
+    const send = new Send(sender, content, plan, mode, recipient as Waiter, destination, this.spentMs(position))
     send.takeOver(positions.get(position, Column.Serial), chargeOf(traits), this.address)
     positions.recipients[position] = send
     positions.set(position, Column.Traits, traits | Trait.IsSend)
@@ -177,15 +177,15 @@ export abstract class Batch implements AbortListener {
   }
 
   /** Counts a send without state of its own for back-pressure and in its send queue, and returns its traits. */
-  #admit({ content, mode, place }: Attempt): number {
+  #admit({ content, mode, destination }: Attempt): number {
     const charge = this.sender.admit(content.bodyBytes, content)
     let traits = mode === 'callback' ? Trait.HasCallback : 0
     if (charge !== 'single') traits |= charge === 'firstOfBatch' ? Trait.FirstOfBatch : Trait.RestOfBatch
     if (content.deduplicationIds !== undefined) traits |= Trait.HasDeduplicationId
     if (content.labels !== undefined) traits |= Trait.MayCombine
-    if (place.mayMove) return traits
-    place.queue.attemptBegan(this.address)
-    return traits | (place.hasQueue ? Trait.HasQueue : Trait.HasBroker)
+    if (destination.mayMove) return traits
+    destination.queue.attemptBegan(this.address)
+    return traits | (destination.hasQueue ? Trait.HasQueue : Trait.HasBroker)
   }
 
   #listenTo(signal: AbortSignal): void {

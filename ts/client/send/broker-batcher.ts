@@ -99,15 +99,15 @@ export class BrokerBatcher {
 
   /** Writes an attempt into an open batch, or into a new one if none has room and the same terms. */
   write(attempt: Attempt, isListed: boolean): void {
-    const { content, place } = attempt
+    const { content, destination } = attempt
     if (isListed) return this.lists.write(attempt)
-    const topic = this.#sender.table.wireTopic(place.mq!.topic)
-    const batch = this.#batchFor(place.queue, attempt, entryBytesAtMost(topic, content))
+    const topic = this.#sender.table.wireTopic(destination.mq!.topic)
+    const batch = this.#batchFor(destination.queue, attempt, entryBytesAtMost(topic, content))
     const { features } = this.#master
-    const { sequence } = place.queue
+    const { sequence } = destination.queue
     this.listSupport.noteSingle(content.topic)
-    batch.write(attempt, topic, place.mayMove ? 0 : sequence.next(features, attempt.plan.bulk !== undefined))
-    if (!place.mayMove) sequence.advance()
+    batch.write(attempt, topic, destination.mayMove ? 0 : sequence.next(features, attempt.plan.bulk !== undefined))
+    if (!destination.mayMove) sequence.advance()
     this.#submitIfFull(batch)
   }
 

@@ -32,11 +32,11 @@ export class Destination {
 
   /** That of a send which has left already. */
   static at(sender: Sender, mq: MessageQueue, binding: Binding): Destination {
-    const place = new Destination(sender)
-    place.moveTo(mq)
-    place.binding = binding
-    place.#info = sender.table.last(mq.topic)
-    return place
+    const destination = new Destination(sender)
+    destination.moveTo(mq)
+    destination.binding = binding
+    destination.#info = sender.table.last(mq.topic)
+    return destination
   }
 
   moveTo(mq: MessageQueue): void {

@@ -71,7 +71,7 @@ export class EntryBatch extends Batch implements RequestWaiter {
   /** @param topic its name on the wire */
   write(attempt: Attempt, topic: string, series: number): void {
     const { content } = attempt
-    const mq = attempt.place.mq!
+    const mq = attempt.destination.mq!
     const slab = this.#slab!
     const start = slab.used
     slab.used = slab.write(start, topic, mq.queueId, content, series)

@@ -137,10 +137,10 @@ export interface Objection {
 }
 
 /** For a send that has waited for its broker's features, if it depends on them. */
-export function objectionOf(content: SendContent, { bulk }: SendPlan, place: Destination): Objection | undefined {
+export function objectionOf(content: SendContent, { bulk }: SendPlan, destination: Destination): Objection | undefined {
   const { topic, timer, batch, deduplicationIds, liteTopic } = content
   if (!timer && !batch && deduplicationIds === undefined && liteTopic === undefined) return undefined
-  const { brokerName, batcher } = place
+  const { brokerName, batcher } = destination
   const { features } = batcher.master
   // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
   if (isLiteHalf(content) && features?.isOwn !== true) {

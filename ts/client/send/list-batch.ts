@@ -125,7 +125,7 @@ export class ListBatch extends Batch implements TurnHolder {
     if (this.count > 0 && end - bytes.start > this.#maxBytes) return (this.isFilling = false)
     bytes.end = end
     this.#header.add(content)
-    this.#hasTiedSend ||= !attempt.place.mayMove
+    this.#hasTiedSend ||= !attempt.destination.mayMove
     if (plan.bulk !== undefined && !(this.#bulks ??= new Map()).has(plan.bulk)) this.#bulks.set(plan.bulk, 0)
     const position = this.addPosition(attempt, this.mq, start)
     this.positions.set(position, Column.SinceMs, this.#sinceMs === undefined ? -1 : this.#clock.nowMs)

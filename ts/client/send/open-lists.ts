@@ -45,9 +45,9 @@ export class OpenLists {
   }
 
   write(attempt: Attempt): void {
-    const { content, place } = attempt
+    const { content, destination } = attempt
     const { address, window } = this.#batcher.master
-    const takesTurn = this.#batcher.takesTurn(place.queue, content)
+    const takesTurn = this.#batcher.takesTurn(destination.queue, content)
     const list = takesTurn ? this.#addInTurn(attempt, address!) : this.#add(attempt, address!)
     if (!list.isBlocked) this.#dueBytes += content.bodyBytes
     if (!list.isBlocked && !list.isFilling) this.#full.push(list)
@@ -88,21 +88,21 @@ export class OpenLists {
   }
 
   #add(attempt: Attempt, address: string): ListBatch {
-    const { content, place } = attempt
-    if (!place.mayMove || content.priority !== undefined) return this.#addInOrder(attempt, address)
+    const { content, destination } = attempt
+    if (!destination.mayMove || content.priority !== undefined) return this.#addInOrder(attempt, address)
     const { fillsOneQueue } = this.#sender.lists!
-    const home = fillsOneQueue ? content.topic : place.queue
+    const home = fillsOneQueue ? content.topic : destination.queue
     const list = this.#addToAny(home, 'none', attempt, address)
     if (list !== undefined) return list
     return this.#makeDue(
-      this.#begin(fillsOneQueue ? this.#nextQueueBeside(place.mq!) : place.mq!, 'none', attempt),
+      this.#begin(fillsOneQueue ? this.#nextQueueBeside(destination.mq!) : destination.mq!, 'none', attempt),
       home
     )
   }
 
   /** A queue has one such list open, or its sends would overtake each other. */
   #addInOrder(attempt: Attempt, address: string): ListBatch {
-    const { queue, mq } = attempt.place
+    const { queue, mq } = attempt.destination
     const list = this.#addToAny(queue, 'queue', attempt, address)
     if (list !== undefined) return list
     const former = this.#candidates.get(queue)?.find(({ order }) => order === 'queue')
@@ -115,7 +115,7 @@ export class OpenLists {
    * request has, so it never waits for the request of another key.
    */
   #addInTurn(attempt: Attempt, address: string): ListBatch {
-    const { queue, mq } = attempt.place
+    const { queue, mq } = attempt.destination
     const { turns } = queue
     // Only a list of the caller has several keys, and that is in no automatic one.
     const key = turnKeysOf(attempt.content) as string

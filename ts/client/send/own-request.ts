@@ -33,18 +33,18 @@ export function sendAlone(
   unusual: UnusualFields | undefined
 ): void {
   const { instance, table } = sender
-  const { content, place, requestMs } = attempt
-  const { batcher, queue } = place
+  const { content, destination, requestMs } = attempt
+  const { batcher, queue } = destination
   batcher.lists.submitBefore(queue)
   const { address, features, window } = batcher.master
   // The broker checks no number of a one-way send or a reply.
-  const sequence = send === undefined || place.mayMove || content.reply ? undefined : queue.sequence
+  const sequence = send === undefined || destination.mayMove || content.reply ? undefined : queue.sequence
   const more = {
     ...unusual,
     series: sequence?.next(features, attempt.plan.bulk !== undefined) || undefined,
     timeoutMs: send && requestMs
   }
-  const request = sendRequest(batcher.header, table.wireQueue(place.mq!), content, more)
+  const request = sendRequest(batcher.header, table.wireQueue(destination.mq!), content, more)
   const transfer = window.begin(content.bodyBytes + MESSAGE_OVERHEAD_BYTES)
   const onEnd = (outcome: TransferOutcome): void => window.end(transfer, outcome)
   const own = { to: instance.sendAddress(address!), batcher, request, onEnd }

@@ -131,11 +131,11 @@ export function configuredRetries(settings: SendSettings, mode: SendMode): numbe
 export function attemptTimeoutMs(
   settings: SendSettings,
   mode: SendMode,
-  place: { readonly needsWholeTimeout: boolean },
+  destination: { readonly needsWholeTimeout: boolean },
   limitedBefore: number,
   leftMs: number
 ): number {
   const { sendMsgMaxTimeoutPerRequest: maxMs } = settings
-  const isLimited = maxMs >= 0 && limitedBefore < configuredRetries(settings, mode) && !place.needsWholeTimeout
+  const isLimited = maxMs >= 0 && limitedBefore < configuredRetries(settings, mode) && !destination.needsWholeTimeout
   return isLimited ? Math.min(leftMs, Math.max(1, maxMs)) : leftMs
 }

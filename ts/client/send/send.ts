@@ -103,7 +103,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   readonly #admission: Admission
   /** Set for a bulk send, and for a one-way send that is held. The timeout of any other is a deadline. */
   #stall: Stall | undefined
-  readonly #place: Destination
+  readonly #destination: Destination
   #content: SendContent
   /** What back-pressure counts for it, once it is admitted. */
   #charge: Charge | undefined
@@ -153,14 +153,14 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     plan: SendPlan,
     readonly mode: SendMode,
     waiter: Waiter,
-    place: Destination,
+    destination: Destination,
     spentMs = 0
   ) {
     this.#sender = sender
     this.#content = content
     this.#plan = plan
     this.#waiter = waiter
-    this.#place = place
+    this.#destination = destination
     this.#chargedBytes = content.bodyBytes
     this.#deadline = new Deadline(sender.retryTimer, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
     this.#admission = new Admission(content.topic, plan.bulk, this.#deadline, () => this.#continue())
@@ -173,7 +173,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   get keepsPlace(): boolean {
     if (this.#stage === 'route' || this.#stage === 'anyBroker') return true
-    return this.#getsResponse && !this.#place.mayMove
+    return this.#getsResponse && !this.#destination.mayMove
   }
 
   get isBulk(): boolean {
@@ -225,7 +225,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     this.#attemptAddress = address
     this.#admission.window = this.#sender.instance.windows.of(address)
     this.#deadline.beginAttempt()
-    if (!this.#place.mayMove) this.#countedBy = this.#sendQueue = this.#place.queue
+    if (!this.#destination.mayMove) this.#countedBy = this.#sendQueue = this.#destination.queue
     if (signal !== undefined) listenToAbort(signal, this)
   }
 
@@ -247,7 +247,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     this.#isHeld = wait === 'health'
     if (this.#isHeld) this.#releaseHeld()
     if (wait === 'compression') return this.#compress() && this.prepare()
-    const lookUp = lookupFor(wait, this.#sender, this.#content.topic, this.#place)
+    const lookUp = lookupFor(wait, this.#sender, this.#content.topic, this.#destination)
     if (lookUp === undefined) {
       this.#lookup = undefined
       // One that will not be attempted goes at once, to fail.
@@ -275,7 +275,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.#isStopped) this.#fail(this.#plan.bulk!.failure!)
     else if (this.#isStalled()) this.#onTimeout()
     else if (this.#stage === 'route') this.#routeFound(failure)
-    else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode, this.#attempts!))
+    else if (this.#stage === 'anyBroker') this.#enter(this.#destination.next(this.#content, this.mode, this.#attempts!))
     else if (this.#isHeld) this.#failHeld()
     else if (failure === undefined) this.#attempt()
     else this.onFailed(failure, 'notSent')
@@ -294,7 +294,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.isEnded) return
     this.#stage = 'queued'
     this.#admission.attemptEnded(false)
-    this.#sendQueue = this.#place.queue
+    this.#sendQueue = this.#destination.queue
     this.#watch()
     this.#sendQueue.enter(this)
     this.#uncount(false)
@@ -332,14 +332,14 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** Its attempt was part of this list. A broker recognizes a retry only if it has the born time that was stored. */
   noteList(mq: MessageQueue, bornTimestampMs: number): void {
-    if (mq !== this.#place.mq) this.#place.moveTo(mq)
+    if (mq !== this.#destination.mq) this.#destination.moveTo(mq)
     if (bornTimestampMs !== this.#content.bornTimestampMs) this.#content = this.#content.with({ bornTimestampMs })
   }
 
   /** Its automatic list was not stored, because of the other messages in it. This uses up no retry. */
   repeat(error: RocketMQError): void {
     if (this.isEnded) return this.#uncount(false)
-    this.#attemptAgain(this.#place.mq!, error)
+    this.#attemptAgain(this.#destination.mq!, error)
   }
 
   /** Its time is over, but its list goes on for the other sends in it. */
@@ -373,7 +373,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     this.#admission.attemptEnded(true)
     if (this.#content.deduplicationIds !== undefined) noteChecked(result)
     const mayStoreElsewhere =
-      settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.#place.hasQueue
+      settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.#destination.hasQueue
     if (result.sendStatus === SendStatus.SEND_OK || !mayStoreElsewhere) {
       this.#end(undefined, result)
       return this.#uncount(true)
@@ -393,13 +393,13 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     this.#quotas.noteResponse(this.#content.topic, response)
     const sendStatus = sendStatusOf(response.code)
     if (sendStatus !== undefined) {
-      const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, msgIdOf(this.#content))
+      const result = readSendResult(response.extFields, sendStatus, this.#destination.mq!, msgIdOf(this.#content))
       if (result instanceof ProtocolError) return this.onFailed(result)
       this.#batcher.listSupport.noteStored(result, isKeyless(this.#content))
       return this.onStored(result, this.#content.bodyBytes)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
-    const { error, outcome, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
+    const { error, outcome, isFinal } = readRefusal(response, this.#content, this.#destination.brokerName, this.address)
     if (this.#content.batch && error instanceof BrokerError && isListRefusal(error)) {
       this.#batcher.listSupport.noteRefusal(error, this.#content.bodyBytes)
     }
@@ -413,7 +413,13 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (this.isEnded) return this.#uncount(false)
     const { faults } = this.#sender
     if (faults !== undefined) {
-      noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
+      noteFailure(
+        faults,
+        this.#destination.brokerName,
+        timers.now() - this.#attemptStartMs,
+        error,
+        this.mode === 'callback'
+      )
     }
     this.#batcher.listSupport.noteFailure(this.#content.topic, error)
     checkRoute(this.#sender, this.#content.topic, this.address, error)
@@ -432,7 +438,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   get #batcher(): BrokerBatcher {
-    return this.#place.batcher
+    return this.#destination.batcher
   }
 
   get #quotas(): QuotaWaits {
@@ -440,14 +446,14 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   get #needsTurn(): boolean {
-    return this.turnKeys !== undefined && this.#place.mq !== undefined && this.#batcher.master.mayReorder
+    return this.turnKeys !== undefined && this.#destination.mq !== undefined && this.#batcher.master.mayReorder
   }
 
   /** A one-way send that has needed a response keeps it, because its send queue relies on that. */
   get #getsResponse(): boolean {
     if (this.mode !== 'oneway' || this.#isAcknowledgedOneway) return true
-    if (this.#place.mq === undefined) return false
-    return (this.#isAcknowledgedOneway = this.#batcher.acknowledgesOneway(this.#place.queue, this.#content))
+    if (this.#destination.mq === undefined) return false
+    return (this.#isAcknowledgedOneway = this.#batcher.acknowledgesOneway(this.#destination.queue, this.#content))
   }
 
   get #hasIdleTimeout(): boolean {
@@ -466,11 +472,11 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   get #hasRetryElsewhere(): boolean {
     const retriesUsed = this.#attempts?.retriesUsed ?? 0
-    return retriesUsed < configuredRetries(this.#sender.settings, this.mode) && this.#place.hasAlternative
+    return retriesUsed < configuredRetries(this.#sender.settings, this.mode) && this.#destination.hasAlternative
   }
 
   get #goesAlone(): boolean {
-    return this.#refusedIn !== undefined && this.#refusedIn.brokerName === this.#place.brokerName
+    return this.#refusedIn !== undefined && this.#refusedIn.brokerName === this.#destination.brokerName
   }
 
   /** Whether an earlier send of its bulk has failed. */
@@ -485,7 +491,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (stage === 'route') return this.#sender.table.get(this.#content.topic) === undefined ? 'route' : undefined
     if (stage === 'anyBroker') return this.#isHeld ? 'health' : 'master'
     if (stage === 'held') return 'key'
-    const wait = waitOf(this.#sender, this.#content, this.#plan, this.mode, this.#place)
+    const wait = waitOf(this.#sender, this.#content, this.#plan, this.mode, this.#destination)
     return this.#isCompressing && wait !== 'master' ? 'compression' : wait
   }
 
@@ -506,7 +512,9 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   get #wouldBeCutOff(): boolean {
     const attempts = this.#attempts!
     if (this.isBulk || attempts.mayBeStored || attempts.last.outcome !== 'refused') return false
-    return attempts.hasTried(this.#place.brokerName) && !leavesTimeToRepeat(this.#deadline.leftMs, this.#lastAttemptMs)
+    return (
+      attempts.hasTried(this.#destination.brokerName) && !leavesTimeToRepeat(this.#deadline.leftMs, this.#lastAttemptMs)
+    )
   }
 
   /** A one-way send gets no second attempt, but one that was held has not had its first. */
@@ -537,7 +545,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** A list may be refused for another of its messages, or for being a list. That uses up no retry. */
   #onRefused(error: RocketMQError, outcome: Outcome, list: RefusedList | undefined): void {
-    const { brokerName } = this.#place
+    const { brokerName } = this.#destination
     if (this.#goesAlone && !hasCause(error, 'overloaded')) {
       this.#refusedIn = undefined
       this.#wasAloneAt = brokerName
@@ -548,14 +556,14 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const triesAnother = outcome === 'refused' && this.#needsTurn && !this.#wasInRefusedList
     this.#wasInRefusedList = true
     if (!triesAnother && (isLasting || this.#refusedIn === undefined)) this.#refusedIn = list
-    if (isLasting) this.#attemptAgain(this.#place.mq!, error)
+    if (isLasting) this.#attemptAgain(this.#destination.mq!, error)
     else this.onFailed(error, outcome)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
   #onOutOfSequence(error: RocketMQError): void {
     if (this.isEnded || !this.keepsPlace) return this.onFailed(error)
-    this.#attemptAgain(this.#place.mq!, error)
+    this.#attemptAgain(this.#destination.mq!, error)
   }
 
   /** A lookup leaves time for another broker. A bulk send gets new time for that. */
@@ -565,7 +573,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   #attemptTimeoutMs(leftMs: number): number {
-    return attemptTimeoutMs(this.#sender.settings, this.mode, this.#place, this.#attempts?.limited ?? 0, leftMs)
+    return attemptTimeoutMs(this.#sender.settings, this.mode, this.#destination, this.#attempts?.limited ?? 0, leftMs)
   }
 
   /** Returns whether that is done. Otherwise it continues when it is. */
@@ -619,7 +627,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #findQueue(): void {
     const sender = this.#sender
     const { topic } = this.#content
-    const mq = this.#place.mq ?? this.#plan.mq
+    const mq = this.#destination.mq ?? this.#plan.mq
     if (mq !== undefined) return this.#enterFirst(mq)
     const info = sender.routeOf(topic)
     if (info !== undefined) return this.#chooseAmong(info)
@@ -645,7 +653,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #chooseAmong(info: TopicPublishInfo): void {
     let mq: MessageQueue
     try {
-      mq = this.#place.first(info, this.#plan, this.#content)
+      mq = this.#destination.first(info, this.#plan, this.#content)
     } catch (error) {
       return this.#fail(asRocketMQError(error))
     }
@@ -656,14 +664,14 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #enterFirst(mq: MessageQueue): void {
     if (this.serial === 0 || this.#stage === 'route') this.serial = this.#sender.nextSerial()
     this.#stall?.end()
-    this.#place.moveTo(mq)
-    if (this.#sender.crowdsOutOthers(this.#place, this.#plan)) this.#turnAway()
+    this.#destination.moveTo(mq)
+    if (this.#sender.crowdsOutOthers(this.#destination, this.#plan)) this.#turnAway()
     else this.#enter(mq)
   }
 
   #turnAway(): void {
     const { backPressure, retryTimer } = this.#sender
-    const { brokerName } = this.#place
+    const { brokerName } = this.#destination
     const what = `to topic ${this.#content.topic} cannot wait for broker ${brokerName}, which is away or refuses sends, beyond half of the limits`
     this.#stage = 'room'
     this.#watch()
@@ -672,10 +680,10 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   }
 
   #enter(mq: MessageQueue): void {
-    this.#place.moveTo(mq)
+    this.#destination.moveTo(mq)
     this.#stage = 'queued'
     this.#attemptStartMs = timers.now()
-    this.#sendQueue = this.#place.queue
+    this.#sendQueue = this.#destination.queue
     if (this.mode === 'oneway' && this.#currentWait() === 'health') this.#releaseHeld()
     this.#sendQueue.enter(this)
     if (this.#stage === 'queued') this.#watch()
@@ -683,7 +691,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   #attempt(): void {
     if (this.#isGivenUp) return this.#giveUp()
-    const objection = objectionOf(this.#content, this.#plan, this.#place)
+    const objection = objectionOf(this.#content, this.#plan, this.#destination)
     if (objection?.isFinal === true) return this.#fail(objection.error)
     if (objection !== undefined) return this.#attemptFailed(objection.error, 'notSent')
     if (this.#isOutOfTime) return this.#onTimeout()
@@ -715,7 +723,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   /** The content of the next attempt, which hooks may have changed. */
   #observed(): SendContent {
     const to = this.#sender.instance.sendAddress(this.#attemptAddress)
-    const observed = this.#plan.observer?.attempt(this.#place.mq!, to, this.#content) ?? this.#content
+    const observed = this.#plan.observer?.attempt(this.#destination.mq!, to, this.#content) ?? this.#content
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
     return content.batch ? this.#batcher.listSupport.fitted(content) : content
   }
@@ -728,7 +736,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** Returns whether the attempt may leave now. Otherwise it waits for {@link go}. */
   #takeTurn(content: SendContent): boolean {
-    const { queue } = this.#place
+    const { queue } = this.#destination
     if (!this.#batcher.takesTurn(queue, content)) return true
     const turn = new Turn(this)
     this.#turn = { turn, queue, content }
@@ -756,7 +764,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (isListed) return batcher.write(attempt, true)
     const isAlone = sender.instance.remoting.hasHooks || needsOwnRequest(sender, content, unusual)
     if (isAlone) sendAlone(sender, send, attempt, unusual)
-    else if (send === undefined) batcher.writeOneway(this.#place, content)
+    else if (send === undefined) batcher.writeOneway(this.#destination, content)
     else batcher.write(attempt, false)
     if (send === undefined) batcher.afterCompression(() => this.#end(undefined, undefined))
     else this.onLeft()
@@ -782,7 +790,16 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     // A send that another master could take must not fail for being the trial of a stuck one.
     const briefMs = Math.ceil(Math.min(timeoutMs, neededMs) * TELLING_SHARE)
     const requestMs = this.#attemptTimeoutMs(isBrief ? briefMs : timeoutMs)
-    return { recipient: this, content, plan: this.#plan, mode, place: this.#place, serial, timeoutMs, requestMs }
+    return {
+      recipient: this,
+      content,
+      plan: this.#plan,
+      mode,
+      destination: this.#destination,
+      serial,
+      timeoutMs,
+      requestMs
+    }
   }
 
   /** The retry of a message that may be stored tells the broker how far back to look for it. */
@@ -827,15 +844,18 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
    * A second GO_AWAY is a transport failure (`remoting/netty/NettyRemotingClient.java#invokeImpl`).
    */
   #onGoAway(): void {
-    const error = new ConnectionError(`broker ${this.#place.brokerName} is going away (GO_AWAY)`, this.address ?? '')
+    const error = new ConnectionError(
+      `broker ${this.#destination.brokerName} is going away (GO_AWAY)`,
+      this.address ?? ''
+    )
     if (this.#gotGoAway || this.isEnded) return this.onFailed(error, 'refused')
     this.#gotGoAway = true
-    this.#attemptAgain(this.#place.mq!, error)
+    this.#attemptAgain(this.#destination.mq!, error)
   }
 
   #record(error: RocketMQError, outcome: Outcome): FailedAttempts {
     const { instance, settings } = this.#sender
-    const { brokerName, mq } = this.#place
+    const { brokerName, mq } = this.#destination
     const failsOver = instance.masters.failsOver(brokerName)
     const broker = instance.features.latest(this.#attemptAddress || (this.address ?? ''))
     const isListed = error instanceof BrokerError && settings.retryResponseCodes.has(error.responseCode)
@@ -846,7 +866,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const attempt = { brokerName, queueId: mq!.queueId, durationMs, error, outcome, kind, recognizesRetry }
     this.#lastAttemptMs = durationMs
     this.#stall?.attemptFailed(error, durationMs, this.#isProbe, this.#admission.window)
-    if (mayBeStored(outcome)) this.#place.noteArrival()
+    if (mayBeStored(outcome)) this.#destination.noteArrival()
     this.#attempts?.add(attempt, this.#deadline.totalMs)
     return (this.#attempts ??= new FailedAttempts(attempt))
   }
@@ -868,7 +888,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
       retries: configuredRetries(settings, this.mode),
       retriesUsed: attempts.retriesUsed,
       isUnobserved: this.#isUnobserved,
-      hasQueue: this.#place.hasQueue,
+      hasQueue: this.#destination.hasQueue,
       isPaced,
       mayWait: !isClosing && this.#notStoreOk === undefined
     }
@@ -882,7 +902,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const attempts = this.#record(error, outcome)
     this.#plan.observer?.attemptEnded(error, undefined)
     if (this.isEnded) return
-    const mq = this.#place.next(this.#content, this.mode, attempts)
+    const mq = this.#destination.next(this.#content, this.mode, attempts)
     this.#situation = this.#situationAt(table.brokerNameOf(mq), attempts)
     const decision = decide(this.#situation)
     if (decision === 'fail') return this.#giveUp()
@@ -923,8 +943,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** Records the latency of an attempt that ended without a broker fault. */
   #noteLatency(): void {
-    if (this.#place.mq === undefined) return
-    this.#sender.faults?.updateFaultItem(this.#place.brokerName, timers.now() - this.#attemptStartMs, false, true)
+    if (this.#destination.mq === undefined) return
+    this.#sender.faults?.updateFaultItem(this.#destination.brokerName, timers.now() - this.#attemptStartMs, false, true)
   }
 
   #watch(): void {
@@ -950,7 +970,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (cause !== undefined) return this.giveUp(cause)
     if (this.#attempts !== undefined) return this.#giveUp()
     const wait = this.#currentWait() ?? 'earlier'
-    this.#fail(errorOf(wait, this.#sender, this.#content.topic, this.#place, this.#deadline.timeoutMs))
+    this.#fail(errorOf(wait, this.#sender, this.#content.topic, this.#destination, this.#deadline.timeoutMs))
   }
 
   /** Completes the send without another attempt. */
@@ -988,7 +1008,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   #notify(error: RocketMQError | undefined, result: SendResult | undefined): void {
     const waiter = this.#waiter
     if (this.#isReleased) {
-      if (error !== undefined) this.#sender.droppedOneways.add(1, this.#place.brokerName, error)
+      if (error !== undefined) this.#sender.droppedOneways.add(1, this.#destination.brokerName, error)
     } else if (error === undefined) fulfil(waiter, this.mode === 'oneway' ? undefined : result)
     else if (this.#isBeginning) rejectSoon(waiter, error)
     else reject(waiter, error)

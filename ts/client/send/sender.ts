@@ -72,22 +72,22 @@ export class Sender {
     callback?: ResultListener<SendResult>
   ): Promise<SendResult | undefined> | undefined {
     checkNotAborted(content, plan)
-    const place = new Destination(this)
+    const destination = new Destination(this)
     if (waitForQueue(this, content, plan, mode) === undefined) {
-      place.moveTo(place.first(this.table.get(content.topic)!, plan, content))
+      destination.moveTo(destination.first(this.table.get(content.topic)!, plan, content))
       // The selector may have aborted it.
       if (plan.choose !== undefined) checkNotAborted(content, plan)
     }
     const promise = callback === undefined ? newPromise() : undefined
     const waiter = callback ?? takeResolve()
     this.#unfinished++
-    if (place.mq === undefined || this.#needsState(content, plan, mode, place)) {
-      new Send(this, toKeep(content, plan), plan, mode, waiter, place).begin()
+    if (destination.mq === undefined || this.#needsState(content, plan, mode, destination)) {
+      new Send(this, toKeep(content, plan), plan, mode, waiter, destination).begin()
       return promise
     }
     try {
-      if (plan.observer === undefined) this.#write(content, plan, mode, waiter, place, this.nextSerial())
-      else this.#writeObserved(content, plan, mode, waiter, place)
+      if (plan.observer === undefined) this.#write(content, plan, mode, waiter, destination, this.nextSerial())
+      else this.#writeObserved(content, plan, mode, waiter, destination)
     } catch (thrown) {
       const error = asRocketMQError(thrown)
       plan.observer?.ended(error, undefined)
@@ -136,8 +136,8 @@ export class Sender {
   }
 
   /** The sends for a master that takes none get only half of back-pressure's room, or they would stop all others. */
-  crowdsOutOthers(place: Destination, { bulk }: SendPlan): boolean {
-    return this.backPressure.isHalfFull && bulk === undefined && place.isLeftBehind
+  crowdsOutOthers(destination: Destination, { bulk }: SendPlan): boolean {
+    return this.backPressure.isHalfFull && bulk === undefined && destination.isLeftBehind
   }
 
   /** Whether a send that any broker may take should prefer another one. */
@@ -221,26 +221,31 @@ export class Sender {
   }
 
   /** Whether a new send that has its queue cannot be only a position in a batch. */
-  #needsState(content: SendContent, plan: SendPlan, mode: SendMode, place: Destination): boolean {
-    if (waitOf(this, content, plan, mode, place) !== undefined || this.crowdsOutOthers(place, plan)) return true
-    if (place.batcher.isInTrouble) return true
-    if (mode === 'oneway' && place.batcher.acknowledgesOneway(place.queue, content)) return true
+  #needsState(content: SendContent, plan: SendPlan, mode: SendMode, destination: Destination): boolean {
+    if (waitOf(this, content, plan, mode, destination) !== undefined || this.crowdsOutOthers(destination, plan))
+      return true
+    if (destination.batcher.isInTrouble) return true
+    if (mode === 'oneway' && destination.batcher.acknowledgesOneway(destination.queue, content)) return true
     // Only a `Send` finds out whether RPC hooks see it in a list or by itself.
     if (this.instance.remoting.hasHooks || needsOwnRequest(this, content, plan.unusualFields)) return true
-    return objectionOf(content, plan, place) !== undefined
+    return objectionOf(content, plan, destination) !== undefined
   }
 
-  #writeObserved(content: SendContent, plan: SendPlan, mode: SendMode, waiter: Waiter, place: Destination): void {
-    const { queue, batcher } = place
+  #writeObserved(content: SendContent, plan: SendPlan, mode: SendMode, waiter: Waiter, destination: Destination): void {
+    const { queue, batcher } = destination
     const serial = this.nextSerial()
     const isBlocked = queue.block()
     try {
-      const observed = plan.observer!.attempt(place.mq!, this.instance.sendAddress(batcher.master.address!), content)
+      const observed = plan.observer!.attempt(
+        destination.mq!,
+        this.instance.sendAddress(batcher.master.address!),
+        content
+      )
       // A hook may have aborted it, or have given it a property with which it needs a turn of its own.
       checkNotAborted(content, plan)
       const needsOwnTurn = batcher.takesTurn(queue, observed) && !batcher.isListed(observed)
-      if (needsOwnTurn) new Send(this, toKeep(content, plan), plan, mode, waiter, place).begin(serial)
-      else this.#write(observed, plan, mode, waiter, place, serial)
+      if (needsOwnTurn) new Send(this, toKeep(content, plan), plan, mode, waiter, destination).begin(serial)
+      else this.#write(observed, plan, mode, waiter, destination, serial)
     } finally {
       if (isBlocked) queue.unblock()
     }
@@ -251,19 +256,22 @@ export class Sender {
     plan: SendPlan,
     mode: SendMode,
     recipient: Waiter,
-    place: Destination,
+    destination: Destination,
     serial: number
   ): void {
-    const { batcher } = place
+    const { batcher } = destination
     const content = given.batch ? batcher.listSupport.fitted(given) : given
     if (mode === 'oneway') {
-      batcher.writeOneway(place, content)
+      batcher.writeOneway(destination, content)
       return this.#endOneway(batcher, plan, recipient)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
-    const requestMs = attemptTimeoutMs(this.settings, mode, place, 0, timeoutMs)
+    const requestMs = attemptTimeoutMs(this.settings, mode, destination, 0, timeoutMs)
     if (plan.bulk !== undefined) plan.bulk.window = batcher.master.window
-    batcher.write({ recipient, content, plan, mode, place, serial, timeoutMs, requestMs }, batcher.isListed(content))
+    batcher.write(
+      { recipient, content, plan, mode, destination, serial, timeoutMs, requestMs },
+      batcher.isListed(content)
+    )
   }
 
   /** It ends when the connection has it, because its caller may then exit. */

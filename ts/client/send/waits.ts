@@ -35,7 +35,7 @@ import type { SendPlan } from './types.js'
  */
 export type WaitLimit = 'timeout' | 'mostOfTimeout' | 'stall' | 'shutdown' | 'none'
 
-type WaitError = (sender: Sender, topic: string, place: Destination, timeoutMs: number) => RocketMQError
+type WaitError = (sender: Sender, topic: string, destination: Destination, timeoutMs: number) => RocketMQError
 
 /** The limits are for a single send, for a bulk send (of a stream or `sendBatch()`), and for a one-way send. */
 type Row = readonly [single: WaitLimit, bulk: WaitLimit, oneway: WaitLimit, error: WaitError]
@@ -43,8 +43,8 @@ type Row = readonly [single: WaitLimit, bulk: WaitLimit, oneway: WaitLimit, erro
 const noRoom: WaitError = ({ backPressure }, _topic, _place, ms) =>
   backPressure.busy(`waited ${ms} ms under back-pressure`)
 const unsent: WaitError = ({ instance }, topic, { mq }, ms) => unsentError(instance, topic, mq, ms)
-const noType: WaitError = (sender, topic, place, ms) =>
-  sender.table.get(topic) === undefined ? unsent(sender, topic, place, ms) : unknownTypeError(topic, ms)
+const noType: WaitError = (sender, topic, destination, ms) =>
+  sender.table.get(topic) === undefined ? unsent(sender, topic, destination, ms) : unknownTypeError(topic, ms)
 const behindKey: WaitError = (_sender, topic, { brokerName }, ms) => turnError(topic, brokerName, ms)
 
 /** The waits, in the order in which a send meets them. */
@@ -117,9 +117,9 @@ export function waitOf(
   content: SendContent,
   plan: SendPlan,
   mode: SendMode,
-  place: Destination
+  destination: Destination
 ): Wait | undefined {
-  const { batcher, queue } = place
+  const { batcher, queue } = destination
   const { address, features, window } = batcher.master
   const { topic } = content
   const isBulk = plan.bulk !== undefined
@@ -134,7 +134,7 @@ export function waitOf(
   const pace = mode === 'oneway' ? undefined : paceOf(batcher, content, isBulk)
   if (pace !== undefined) return pace
   if ((isBulk || mode === 'oneway' || window.isBusy) && !window.gate.isOpen) return 'window'
-  if (!queue.lets(address, mode !== 'oneway' && !place.mayMove)) return 'earlier'
+  if (!queue.lets(address, mode !== 'oneway' && !destination.mayMove)) return 'earlier'
   if (!batcher.takesTurn(queue, content)) return undefined
   return mode === 'oneway' || !batcher.isListed(content) ? 'key' : undefined
 }
@@ -155,12 +155,12 @@ export function lookupFor(
   wait: Wait | undefined,
   { table, instance, settings, queueTypes }: Sender,
   topic: string,
-  place: Destination
+  destination: Destination
 ): ((timeoutMs: number) => Promise<unknown>) | undefined {
   if (wait === 'route') return timeoutMs => table.find(topic, timeoutMs)
-  if (wait === 'master') return () => table.useMaster(place.mq!)
+  if (wait === 'master') return () => table.useMaster(destination.mq!)
   if (wait !== 'features' && wait !== 'queueType') return undefined
-  const address = place.batcher.master.address!
+  const address = destination.batcher.master.address!
   if (wait === 'queueType') return timeoutMs => queueTypes.find(address, topic, timeoutMs).catch(throwAsOutage)
   return timeoutMs => instance.features.learnMore(address, settings.producerGroup, timeoutMs).catch(throwAsOutage)
 }
