@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { shortened } from '../errors.js'
+import { withFlagTerms } from './flag-terms.js'
 import type { Input, Io, Output } from './io.js'
 
 /**
@@ -95,19 +96,7 @@ export class Terminal {
 
   /** Errors of the clients name their options; this names the flags instead. */
   inFlagTerms(text: string): string {
-    return text
-      .replaceAll('the option namesrvAddr', this.#nameServerSource ?? 'the option --name-server')
-      .replace(/(?<=^there are several clusters .*; )name one of them$/, 'name one with --cluster')
-      .replace(/(?<= already has a (topic|group) \S+; use )update\(\)/, '$1s update')
-      .replaceAll('set the option credentials', 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY')
-      .replaceAll('set the option tunnel', 'add --tunnel')
-      .replaceAll('credentials.secretKey', 'ROCKETMQ_SECRET_KEY')
-      .replaceAll('tls.passphrase', 'ROCKETMQ_TLS_PASSPHRASE')
-      .replaceAll('option tls.servername', 'option --tls-server-name')
-      .replaceAll(/(?<=(?:options?|and|of) )tls\.(ca|cert|key)\b/g, '--tls-$1')
-      .replaceAll(/option tls\b(?!\.\w)/g, 'option --tls')
-      .replaceAll('needs allowDeletions', 'needs --allow-deletions')
-      .replaceAll('without onlyGroup', 'without --only-group')
+    return withFlagTerms(text, this.#nameServerSource)
   }
 
   /** Reports a failure with one line on standard error and exit code 1. */
