@@ -63,7 +63,11 @@ export type ClientEvent =
   /** The reader was too slow, and the oldest `count` events were dropped. */
   | { readonly type: 'missed'; readonly count: number }
 
-/** The kind of server that a connection leads to. */
+/**
+ * The kind of server that a connection leads to.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type Peer = 'broker' | 'nameServer'
 
 /** The minimum interval between warnings about the same kind of failure, in milliseconds. */

@@ -57,7 +57,11 @@ export type ClientErrorCode = (typeof ClientErrorCode)[keyof typeof ClientErrorC
 /** Why a call failed: the object that it would create already exists, or the object that it names does not exist. */
 export type ErrorReason = 'exists' | 'notFound'
 
-/** Optional details of an error. */
+/**
+ * Optional details of an error.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface ErrorDetails {
   /** The error that led to this one. */
   cause?: unknown

@@ -324,7 +324,8 @@ export type {
 } from './store/types.js'
 export type { NextTimers, NextTimersOptions, WaitingTimer } from './admin/messages/timers.js'
 
-// The signatures above are built from these types. A program that emits declarations has to be able to name them.
+// The signatures above are built from these types. A program that emits declarations has to be able to name them,
+// but they are not for direct use, and the docstring of each says so.
 export type { UntypedDeclaration, UntypedKind } from './admin/declaration/types.js'
 export type { TopicScheduleSettings } from './admin/schedules/schedule-settings.js'
 export type { CMResult } from './client/consumer-info.js'

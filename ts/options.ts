@@ -7,7 +7,11 @@ import { ConfigError, excerpt, quoted } from './errors.js'
  * @packageDocumentation
  */
 
-/** One option of a table. `T` is the type of the validated value, `I` the type of the input. */
+/**
+ * One option of a table. `T` is the type of the validated value, `I` the type of the input.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface Option<T, I = T> {
   /** Used when the option is omitted. `undefined` only if `T` includes it. */
   readonly default: T
@@ -18,12 +22,20 @@ export interface Option<T, I = T> {
 /** A table of options, by name. */
 export type OptionTable = Readonly<Record<string, Option<never, never>>>
 
-/** The input type of a table: every option is optional. */
+/**
+ * The input type of a table: every option is optional.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type OptionsInput<Table> = {
   [K in keyof Table]?: Table[K] extends Option<infer _T, infer I> ? I | undefined : never
 }
 
-/** The validated values of a table, with defaults applied. */
+/**
+ * The validated values of a table, with defaults applied.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type OptionsOf<Table> = {
   readonly [K in keyof Table]: Table[K] extends Option<infer T, infer _I> ? T : never
 }
@@ -171,7 +183,7 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   'batchMaxBytes, pullBatchSize': 'batchSize',
   batchMaxDelayMs: 'linger lingerMs',
   maxMessageSize: 'maxRequestSize messageMaxBytes',
-  'backPressureForAsyncSendNum, consumeThreadMax': 'maxInFlight maxInFlightRequests maxInFlightRequestsPerConnection',
+  'backPressureForAsyncSendNum, consumeThreadMax': 'maxInFlight',
   consumeMessageBatchMaxSize: 'maxPollRecords',
   consumeThreadMax:
     'concurrency partitionsConsumedConcurrently parallelConsumeLimit consumeThreadMin consumeThreadNums',

@@ -69,7 +69,11 @@ export const CM_RESULTS = [
   'CR_RETURN_NULL'
 ] as const
 
-/** The result of consuming a message directly at a broker's request (`remoting/protocol/body/CMResult.java`). */
+/**
+ * The result of consuming a message directly at a broker's request (`remoting/protocol/body/CMResult.java`).
+ *
+ * @group Supporting types, not for direct use
+ */
 export type CMResult = (typeof CM_RESULTS)[number]
 
 /** `remoting/protocol/body/ConsumeMessageDirectlyResult.java` */

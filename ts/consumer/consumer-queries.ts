@@ -31,7 +31,11 @@ export interface QueryMessageOptions {
   readonly signal?: AbortSignal
 }
 
-/** Queries about queues and stored messages (`client/MQAdmin.java`). */
+/**
+ * Queries about queues and stored messages (`client/MQAdmin.java`).
+ *
+ * @group Supporting types, not for direct use
+ */
 export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> {
   /** @throws ClientStateError if the consumer is not running */
   protected abstract running(): GroupMember

@@ -56,7 +56,11 @@ const CONNECTION_OPTIONS = [
   'logger'
 ] as const
 
-/** How a gateway reaches the cluster, as a client's options. */
+/**
+ * How a gateway reaches the cluster, as a client's options.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type ConnectionOptions = Pick<OptionsInput<typeof CLIENT_OPTIONS>, (typeof CONNECTION_OPTIONS)[number]>
 
 /** The options of `startGateway()`. @interface */

@@ -25,7 +25,11 @@ export interface StandardSchema<Value, Input = unknown> {
 type SchemaResult<Value> =
   { readonly value: Value; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] }
 
-/** One reason why a schema has rejected a value. */
+/**
+ * One reason why a schema has rejected a value.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface SchemaIssue {
   readonly message: string
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined

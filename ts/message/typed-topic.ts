@@ -15,10 +15,18 @@ import { serialize } from './serializer.js'
  */
 export type TopicSchema = StandardSchema<unknown> | (Serializer<never> & Deserializer<unknown>)
 
-/** A checked {@link TopicSchema}. */
+/**
+ * A checked {@link TopicSchema}.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type Codec = Serializer<unknown> & Deserializer<unknown> & { readonly isDefined: true }
 
-/** The schemas of a topic. Other copies of this package read it too, so its shape must stay. */
+/**
+ * The schemas of a topic. Other copies of this package read it too, so its shape must stay.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface TopicSchemas {
   /** Undefined if one schema serves all tags. */
   readonly tags: readonly string[] | undefined
@@ -29,6 +37,8 @@ export interface TopicSchemas {
 /**
  * The constraint of the type parameter `Topic`. It has fewer members than any definition, so that {@link ByTopic} can
  * tell a plain `TopicDefinition` from a parameter that was not inferred.
+ *
+ * @group Supporting types, not for direct use
  */
 export interface AnyTopic<Inputs = unknown, Values = Inputs> {
   readonly name: string
@@ -74,9 +84,11 @@ type InputOf<Schema> =
 type ValueOf<Schema> =
   Schema extends Deserializer<infer Value> ? Value : Schema extends StandardSchema<infer Value> ? Value : never
 
+/** @group Supporting types, not for direct use */
 export type InputsOf<Schemas> = [Schemas] extends [TopicSchema]
   ? { '*': InputOf<Schemas> }
   : { -readonly [Tag in keyof Schemas]: InputOf<Schemas[Tag]> }
+/** @group Supporting types, not for direct use */
 export type ValuesOf<Schemas> = [Schemas] extends [TopicSchema]
   ? { '*': ValueOf<Schemas> }
   : { -readonly [Tag in keyof Schemas]: ValueOf<Schemas[Tag]> }
@@ -86,7 +98,11 @@ type ByKey<Types> = unknown extends Types ? { '*': unknown } : Types
 type InputsByKey<Topic extends AnyTopic> = ByKey<NonNullable<Topic['~types']>['inputs']>
 type ValuesByKey<Topic extends AnyTopic> = ByKey<NonNullable<Topic['~types']>['values']>
 
-/** The keys of a definition's schemas: its tags, or `'*'`. */
+/**
+ * The keys of a definition's schemas: its tags, or `'*'`.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type SchemaKey<Topic extends AnyTopic> = keyof ValuesByKey<Topic> extends infer Key extends string ? Key : never
 
 /** The tags of a topic. One with a single schema has any tag. */
@@ -138,7 +154,11 @@ type InitOfKey<Topic extends AnyTopic, Key extends string, Topics> = Key extends
     : TaggedInit<Topic, Key, InputsByKey<Topic>[Key], Topics>
   : never
 
-/** The chunks of a stream for a topic: its messages, which need no `topic`, and its bodies if they need no tag. */
+/**
+ * The chunks of a stream for a topic: its messages, which need no `topic`, and its bodies if they need no tag.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type TopicChunk<Topic extends AnyTopic> =
   | TopicMessageInit<Topic>
   | WithoutTopic<TopicMessageInit<Topic>>
@@ -153,6 +173,8 @@ type WithoutTopic<Init> = Init extends unknown ? Omit<Init, 'topic'> : never
  *   argument `as never` makes it `never`.
  * - In a fake of the method it stays open. The compiler then puts its constraint into a distributive type.
  * - A method with one signature must not get overloads, or the parameters of its fakes have no types.
+ *
+ * @group Supporting types, not for direct use
  */
 export type ByTopic<Topic, Named, Defined> =
   | (Topic extends unknown ? (AnyTopic extends Topic ? Named : Defined) : never)
@@ -161,10 +183,16 @@ export type ByTopic<Topic, Named, Defined> =
 /**
  * The same where `Topic` need not be inferred, as in a result. A fake can give `Named` for an indexed type, but not for
  * a conditional one.
+ *
+ * @group Supporting types, not for direct use
  */
 export type GivenTopic<Topic, Named, Defined> = { named: Named; defined: Defined }[ByTopic<Topic, 'named', 'defined'>]
 
-/** A topic's name, or its definition. Of a union of definitions, one is inferred, and `AnyTopic` takes the rest. */
+/**
+ * A topic's name, or its definition. Of a union of definitions, one is inferred, and `AnyTopic` takes the rest.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type NameOr<Topic extends AnyTopic> = string | ByTopic<Topic, string, Topic | AnyTopic>
 
 /** It goes by the shape, because the definition may come from another copy of this package. */

@@ -2,7 +2,11 @@ import { AsyncResource } from 'node:async_hooks'
 import type { ResultListener } from '../client/send/types.js'
 import type { RocketMQError } from '../errors.js'
 
-/** A Node.js-style callback that receives an error or a result. */
+/**
+ * A Node.js-style callback that receives an error or a result.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type ResultCallback<T> = (error: RocketMQError | undefined, result: T | undefined) => void
 
 /**

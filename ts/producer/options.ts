@@ -147,7 +147,11 @@ export type ProducerOptions<Body = MessageBody, Topic extends string | TopicDefi
   /** Encodes the values that you send as `body`: `jsonSerializer<Order>()`, or a Standard Schema. @default none */
   serializer?: Serializer<Body> | StandardSchema<unknown, Body> | undefined
 } & ([Body] extends [MessageBody] ? unknown : { serializer: Serializer<Body> | StandardSchema<unknown, Body> })
-/** The checked values of {@link PRODUCER_OPTIONS}. */
+/**
+ * The checked values of {@link PRODUCER_OPTIONS}.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type ProducerConfig = OptionsOf<typeof PRODUCER_OPTIONS>
 
 function listOf<T>(key: string, what: string, given: Iterable<T>): T[] {

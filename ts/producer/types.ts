@@ -17,5 +17,9 @@ export interface SendOptions {
 /** Selects the queue for a message (`client/producer/MessageQueueSelector.java`). */
 export type MessageQueueSelector<A> = (queues: readonly MessageQueue[], message: Message, arg: A) => MessageQueue
 
-/** A selector: a function, or an object with the method `select`, as in Java. */
+/**
+ * A selector: a function, or an object with the method `select`, as in Java.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type QueueSelector<A> = MessageQueueSelector<A> | { readonly select: MessageQueueSelector<A> }

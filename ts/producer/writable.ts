@@ -65,6 +65,8 @@ type WriteCallback = (error: Error | null | undefined) => void
 /**
  * The stream of a defined topic. The compiler checks what is passed to `write()` and `end()`, but not the source of a
  * pipeline. The forms with `never` make it a Node.js stream, which has to accept strings.
+ *
+ * @group Supporting types, not for direct use
  */
 export interface TopicWritable<Topic extends AnyTopic> extends MessageWritable<unknown> {
   write(chunk: TopicChunk<Topic> | Message, callback?: WriteCallback): boolean

@@ -20,7 +20,11 @@ export interface RemotingCommand {
   readonly body: Buffer
 }
 
-/** A request header value. `undefined` is omitted; other values are converted to strings. */
+/**
+ * A request header value. `undefined` is omitted; other values are converted to strings.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type ExtField = string | number | bigint | boolean | Long | undefined
 
 /** A request to be sent. */

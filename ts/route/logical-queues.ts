@@ -24,7 +24,11 @@ export interface QueueMapping {
   readonly queueIds: readonly number[]
 }
 
-/** The logical queues of a static topic, 0 to `count` − 1. Topics of several scopes have several of these. */
+/**
+ * The logical queues of a static topic, 0 to `count` − 1. Topics of several scopes have several of these.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface LogicalQueues {
   /** The placeholder broker name that the queues share. */
   readonly brokerName: string

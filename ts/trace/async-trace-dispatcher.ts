@@ -27,7 +27,11 @@ export interface TraceSender {
   shutdown(signal: AbortSignal | undefined): Promise<void>
 }
 
-/** How records are batched, and their destination. */
+/**
+ * How records are batched, and their destination.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface TraceDispatcherOptions {
   readonly traceTopic: string | undefined
   readonly traceMsgBatchNum: number

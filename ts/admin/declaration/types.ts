@@ -36,12 +36,20 @@ export type EntryKind = 'topic' | 'group' | 'user' | 'policy' | 'quota' | 'sched
 /** What any declaration can change. */
 export type AnyKind = EntryKind | 'setting'
 
-/** A declaration of the type `any`, as `JSON.parse()` returns it. No other value has this property. */
+/**
+ * A declaration of the type `any`, as `JSON.parse()` returns it. No other value has this property.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface UntypedDeclaration extends Declaration {
   readonly '~any': never
 }
 
-/** The compiler cannot know whether such a declaration has `settings`, so its changes fit both kinds of result. */
+/**
+ * The compiler cannot know whether such a declaration has `settings`, so its changes fit both kinds of result.
+ *
+ * @group Supporting types, not for direct use
+ */
 // oxlint-disable-next-line typescript/no-explicit-any -- no other type is both an EntryKind and possibly 'setting'
 export type UntypedKind = any
 

@@ -102,7 +102,11 @@ function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): Timing {
   )
 }
 
-/** The settings of a schedule whose topic is given by its definition. */
+/**
+ * The settings of a schedule whose topic is given by its definition.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type TopicScheduleSettings<Topic extends AnyTopic> = ScheduleTiming &
   Omit<ScheduleSettings, 'message' | keyof ScheduleTiming> & { readonly message: TopicMessageInit<Topic> }
 

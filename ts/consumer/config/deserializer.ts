@@ -20,15 +20,27 @@ type Typed<Value> = Deserializer<Value> | StandardSchema<Value>
  */
 type Untyped<Given> = Given & { readonly '~untyped'?: never }
 
-/** The type of the `deserializer` option. */
+/**
+ * The type of the `deserializer` option.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type DeserializerOf<Value> = unknown extends Value
   ? Untyped<Deserializer<unknown>> | Untyped<StandardSchema<unknown>>
   : Typed<Value>
-/** What a constructor accepts. Only the marker is in common with an untyped one, so nothing is inferred from that. */
+/**
+ * What a constructor accepts. Only the marker is in common with an untyped one, so nothing is inferred from that.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type InferredDeserializer<Value> =
   DeserializerOf<Value> | Typed<Value> | Untyped<{ readonly '~untyped'?: never }>
 
-/** The `deserializer` option, from which a consumer infers the type of its values. */
+/**
+ * The `deserializer` option, from which a consumer infers the type of its values.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface DeserializerOption<Value, Given = Typed<Value>> {
   /**
    * Parses each body into `message.value`. Pass `jsonSerializer<Order>()`, or a Standard Schema (zod, valibot,

@@ -215,18 +215,30 @@ export const PUSH_CONSUMER_OPTIONS: typeof CLIENT_OPTIONS & typeof TRACE_OPTIONS
 
 /** The options of a `PushConsumer`. @interface */
 export type PushConsumerOptions<Value = unknown> = OptionsWith<DeserializerOf<Value>>
-/** The options of a `PushConsumer` whose `deserializer` has this type. */
+/**
+ * The options of a `PushConsumer` whose `deserializer` has this type.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type OptionsWith<Given> = Omit<OptionsInput<typeof PUSH_CONSUMER_OPTIONS>, 'deserializer'> &
   DeserializerOption<unknown, Given> & { consumerGroup: string }
 /** An alias of {@link PushConsumerOptions}, which is the preferred name. */
 export type PushConsumerInit<Value = unknown> = PushConsumerOptions<Value>
 
-/** The checked values of {@link PUSH_CONSUMER_OPTIONS}. */
+/**
+ * The checked values of {@link PUSH_CONSUMER_OPTIONS}.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type PushConsumerConfig = OptionsOf<typeof PUSH_CONSUMER_OPTIONS> & {
   /** How far `pullBatchSize` may grow; undefined if it is fixed. */
   readonly catchUpBatchSize?: number | undefined
 }
-/** The options that apply to any member of a group, however it delivers its messages. */
+/**
+ * The options that apply to any member of a group, however it delivers its messages.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type MemberConfig = Omit<PushConsumerConfig, keyof typeof TRACE_OPTIONS | ListenerOption> & {
   readonly brokerSuspendMaxTimeMillis?: number
   readonly consumerTimeoutMillisWhenSuspend?: number

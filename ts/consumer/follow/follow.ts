@@ -16,7 +16,11 @@ import type { FollowedMessage, Following } from './reader.js'
 import { FollowReader } from './reader.js'
 
 type Given = FollowOptions | TopicFollowOptions<TopicDefinition, string>
-/** Allows every filter. It keeps the compiler from widening a tag to a string. */
+/**
+ * Allows every filter. It keeps the compiler from widening a tag to a string.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface KeepsTag<Tag> {
   readonly filter?: FollowOptions['filter'] | Tag | readonly Tag[] | null
 }

@@ -4,7 +4,11 @@ import type { MessageSelector } from '../subscription/message-selector.js'
 import type { AnyTopic } from '../../message/typed-topic.js'
 import type { TagFilter } from '../subscription/defined-topics.js'
 
-/** What `follow()` reads. */
+/**
+ * What `follow()` reads.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface FollowTarget {
   /** The topic, or the parent of the lite topic. It need not exist yet. */
   readonly topic: string
@@ -26,7 +30,11 @@ export interface FollowTarget {
 /** The options of `follow()`: what to read, and those of all clients. @interface */
 export type FollowOptions = FollowTarget & OptionsInput<typeof CLIENT_OPTIONS>
 
-/** The options of `follow()` for a topic's definition. */
+/**
+ * The options of `follow()` for a topic's definition.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type TopicFollowOptions<Topic extends AnyTopic, Tag extends string> = Omit<FollowOptions, 'topic' | 'filter'> & {
   readonly topic: Topic
   readonly filter?: TagFilter<Tag> | undefined

@@ -20,7 +20,11 @@ interface WithOriginal {
   [ORIGINAL]?: CallContext
 }
 
-/** The part that the contexts of concurrent and orderly calls share. */
+/**
+ * The part that the contexts of concurrent and orderly calls share.
+ *
+ * @group Supporting types, not for direct use
+ */
 export class ListenerContext {
   /** The queue the messages are from. */
   readonly messageQueue: MessageQueue

@@ -10,7 +10,11 @@ import { DefinedTopics } from '../subscription/defined-topics.js'
 
 type BatchListener = (messages: readonly MessageExt[], context: unknown) => unknown
 
-/** Returns the ordering key of a message, or undefined if it needs no order. */
+/**
+ * Returns the ordering key of a message, or undefined if it needs no order.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type KeyOf<Message = MessageExt> = (message: Message) => string | number | bigint | undefined
 
 /** Which messages are processed in order. */

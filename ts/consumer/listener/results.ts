@@ -62,7 +62,11 @@ const STATUS_WORDS = [
   'FAILURE'
 ] as const
 
-/** Makes it a compile error to return a status word that is not a `Status` of this kind of listener. */
+/**
+ * Makes it a compile error to return a status word that is not a `Status` of this kind of listener.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type CheckedResult<Result, Status> = 0 extends 1 & Awaited<Result>
   ? unknown
   : [Exclude<Extract<Awaited<Result>, (typeof STATUS_WORDS)[number]>, Status>] extends [never]

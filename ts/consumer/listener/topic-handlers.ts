@@ -24,7 +24,11 @@ export type FallbackMessage<Topic extends AnyTopic, Handled extends string = nev
     ? TopicMessage<Topic>
     : TopicMessage<Topic, Exclude<TagOf<Topic>, Handled>> | TaggedMessage<string | undefined, undefined>
 
-/** What the handler with this key gets. */
+/**
+ * What the handler with this key gets.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type HandledMessage<Topic extends AnyTopic, Key extends string, Keys extends string> = Key extends '*'
   ? FallbackMessage<Topic, Keys>
   : TopicMessage<Topic, Key>
@@ -32,7 +36,11 @@ export type HandledMessage<Topic extends AnyTopic, Key extends string, Keys exte
 /** The compiler's message about a missing handler quotes this name. */
 type HandlerOrFallbackOrPartial<Tag extends string> = { readonly [Missing in Tag]: never }
 
-/** The handlers for these keys. Unless the subscription is partial, they have to cover the topic. */
+/**
+ * The handlers for these keys. Unless the subscription is partial, they have to cover the topic.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type HandlersOf<Topic extends AnyTopic, Keys extends string, IsPartial, Context> = {
   readonly [Key in Keys]: (message: HandledMessage<Topic, Key, Keys>, context: Context) => unknown
 } & ([IsPartial] extends [true]
@@ -41,7 +49,11 @@ export type HandlersOf<Topic extends AnyTopic, Keys extends string, IsPartial, C
     ? unknown
     : HandlerOrFallbackOrPartial<Exclude<SchemaKey<Topic>, Keys>>)
 
-/** Options of a subscription with a definition and handlers by tag. */
+/**
+ * Options of a subscription with a definition and handlers by tag.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface PartialOption<IsPartial extends boolean = boolean> {
   /** Whether the group wants only the tags that have a handler. It skips all other messages for good. @default false */
   readonly partial?: IsPartial | undefined

@@ -121,7 +121,11 @@ export type LitePullConsumerOptions<Value = unknown> = Omit<
   'deserializer'
 > &
   DeserializerOption<Value> & { consumerGroup: string }
-/** The checked values of {@link LITE_PULL_CONSUMER_OPTIONS}. */
+/**
+ * The checked values of {@link LITE_PULL_CONSUMER_OPTIONS}.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type LitePullConsumerConfig = OptionsOf<typeof LITE_PULL_CONSUMER_OPTIONS>
 
 /** Validates the options, and adds the namespace to the group. @throws ConfigError */

@@ -4,7 +4,11 @@ import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
 
-/** Called with all queues of a topic when they change (`client/consumer/TopicMessageQueueChangeListener.java`). */
+/**
+ * Called with all queues of a topic when they change (`client/consumer/TopicMessageQueueChangeListener.java`).
+ *
+ * @group Supporting types, not for direct use
+ */
 export type TopicMessageQueueChangeListener = (topic: string, queues: MessageQueue[]) => void
 
 /**

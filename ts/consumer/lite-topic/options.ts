@@ -70,7 +70,11 @@ export type LiteTopicConsumerOptions<Value = unknown, Topic extends string | Top
 > &
   DeserializerOption<Value> & { consumerGroup: string; topic: Topic }
 
-/** The validated values of {@link LITE_TOPIC_CONSUMER_OPTIONS}. Group and topic include the namespace. */
+/**
+ * The validated values of {@link LITE_TOPIC_CONSUMER_OPTIONS}. Group and topic include the namespace.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type LiteTopicConsumerConfig = OptionsOf<typeof LITE_TOPIC_CONSUMER_OPTIONS>
 
 /** @throws ConfigError, or InvalidArgumentError for an invalid topic */

@@ -4,7 +4,11 @@ import type { ClientEvent } from '../../diagnostics.js'
 import type { ConsumerHealth } from './health.js'
 import type { GroupConfig, Membership } from './membership.js'
 
-/** The lifecycle of `PushConsumer`, `LitePullConsumer` and `SimpleConsumer`. */
+/**
+ * The lifecycle of `PushConsumer`, `LitePullConsumer` and `SimpleConsumer`.
+ *
+ * @group Supporting types, not for direct use
+ */
 export abstract class GroupConsumer<Config extends GroupConfig> {
   /** Not protected: that would collide with the fields of applications' subclasses. */
   readonly #membership: Membership<Config>

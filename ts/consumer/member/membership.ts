@@ -13,7 +13,11 @@ import { ConsumerHooks } from './hooks.js'
 import type { TraceConfig } from './message-trace.js'
 import { traceConsumed } from './message-trace.js'
 
-/** The options that every kind of consumer has. */
+/**
+ * The options that every kind of consumer has.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type GroupConfig = TraceConfig & Pick<MemberConfig, 'consumerGroup' | 'namespace' | 'onError' | 'logger'>
 
 /** How a kind of consumer starts and stops. */

@@ -9,6 +9,7 @@ import { CONSUME_RETURN_TYPES, TRACE_GROUP_PREFIX } from '../../trace/trace-cont
 import type { GroupMember } from './group-member.js'
 import type { ConsumeMessageContext, ConsumeMessageHook, ConsumerHooks } from './hooks.js'
 
+/** @group Supporting types, not for direct use */
 export type TraceConfig = TraceDispatcherOptions & { readonly enableTrace: boolean }
 
 /** By this group the broker knows not to count the records against the application's quota. */

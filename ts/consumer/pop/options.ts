@@ -62,7 +62,11 @@ export type SimpleConsumerOptions<Value = unknown> = Omit<
 > &
   DeserializerOption<Value> & { consumerGroup: string }
 
-/** The validated values of {@link SIMPLE_CONSUMER_OPTIONS}. */
+/**
+ * The validated values of {@link SIMPLE_CONSUMER_OPTIONS}.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type SimpleConsumerConfig = OptionsOf<typeof SIMPLE_CONSUMER_OPTIONS>
 
 /** @throws ConfigError */

@@ -17,7 +17,11 @@ import { subscriptionTo } from './subscription.js'
  */
 export type TagFilter<Tag extends string> = Tag | readonly Tag[] | '*' | null | MessageSelector
 
-/** The filter that goes with a topic's name, or with its definition. */
+/**
+ * The filter that goes with a topic's name, or with its definition.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type FilterOf<Topic extends AnyTopic> = GivenTopic<
   Topic,
   string | null | MessageSelector,

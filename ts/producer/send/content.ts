@@ -23,21 +23,35 @@ export type Sendable<Body = MessageBody> = Message | MessageExt | MessageInit<Bo
 /**
  * Messages to send as one batch. `body` and `properties` are declared as `never` so that the compiler reports the
  * invalid field of a single message, instead of reporting that its body is not a Buffer.
+ *
+ * @group Supporting types, not for direct use
  */
 export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<Body>> {
   readonly body?: never
   readonly properties?: never
 }
 
-/** One message, for a topic's name or its definition. */
+/**
+ * One message, for a topic's name or its definition.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type OneMessage<Body, Topic extends AnyTopic> =
   TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body>, WithoutBody | TagHint<Topic>>
 
-/** One message, or a batch. */
+/**
+ * One message, or a batch.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type Messages<Body, Topic extends AnyTopic> =
   TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body> | MessageList<Body>, TopicMessageList<Topic> | TagHint<Topic>>
 
-/** The messages of `sendBatch()`. The compiler points at the wrong element only for an array. */
+/**
+ * The messages of `sendBatch()`. The compiler points at the wrong element only for an array.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type ManyMessages<Body, Topic extends AnyTopic> =
   | NamedMessages<Body>
   | ByTopic<
@@ -47,19 +61,25 @@ export type ManyMessages<Body, Topic extends AnyTopic> =
     >
 type NamedMessages<Body> = Iterable<Sendable<Body> | KeepsTag>
 
+/** @group Supporting types, not for direct use */
 export interface TopicMessageList<Topic extends AnyTopic> extends ReadonlyArray<TopicMessageInit<Topic>> {
   readonly tags?: never
 }
 
 // No value is of the following types. They guide the compiler, and `package/compiler-messages.test.ts` shows how.
 
-/** Makes it compare a wrong body with that of the message's tag, instead of those of all tags. */
+/**
+ * Makes it compare a wrong body with that of the message's tag, instead of those of all tags.
+ *
+ * @group Supporting types, not for direct use
+ */
 export interface WithoutBody {
   readonly tags: never
 }
 
 /** Makes it report a wrong or missing tag, instead of the body of some other tag. */
 type TagHint<Topic extends AnyTopic> = '*' extends SchemaKey<Topic> ? never : MessageWithTag
+/** @group Supporting types, not for direct use */
 export interface MessageWithTag {
   readonly topic: unknown
   readonly tags: never

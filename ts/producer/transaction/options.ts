@@ -45,5 +45,9 @@ export type TransactionProducerOptions<
     /** Runs local transactions, and responds to the broker's transaction checks. Required. */
     transactionListener: TransactionListener<never, Result>
   }
-/** The checked values of {@link TRANSACTION_PRODUCER_OPTIONS}. */
+/**
+ * The checked values of {@link TRANSACTION_PRODUCER_OPTIONS}.
+ *
+ * @group Supporting types, not for direct use
+ */
 export type TransactionProducerConfig = OptionsOf<typeof TRANSACTION_PRODUCER_OPTIONS>
