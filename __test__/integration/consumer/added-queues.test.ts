@@ -1,8 +1,7 @@
 /** Where a group starts in a queue for which it has no offset. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
-import type { Server } from '../../../ts/index.js'
+import type { RPCHook, Server } from '../../../ts/index.js'
 import { LitePullConsumer, NameServer, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { EXPIRED, OUTAGE, UNACKNOWLEDGED, allowInFile } from '../../support/background-errors.js'
@@ -68,10 +67,17 @@ describe('on two masters', { concurrency: 4 }, () => {
           )
         )
       await pin(queues.slice(0, 1))
-      const starting = start(KINDS[name]!(optionsOf(topic), new KillableRegistry()), topic, queues)
-      await until('it has joined', () => admin.groups.members(topic))
-      // The other member is slow.
-      await sleep(700)
+      const asked = new Set<string>()
+      const rpcHook: RPCHook = {
+        doBeforeRequest() {},
+        doAfterResponse(address, { code, extFields }) {
+          if (code !== RequestCode.QUERY_CONSUMER_OFFSET || extFields['topic'] !== topic) return
+          if (queues.some(({ queueId }) => queueId === Number(extFields['queueId'])))
+            asked.add(`${address} ${extFields['queueId']}`)
+        }
+      }
+      const starting = start(KINDS[name]!({ ...optionsOf(topic), rpcHook }, new KillableRegistry()), topic, queues)
+      await until('it has found the other queues without offsets', () => asked.size === queues.length)
       await pin(queues.slice(1))
       await using subject = await starting
       const sent = await fill(queues, 'new')

@@ -14,8 +14,7 @@ import { until } from '../../support/until.js'
 
 const COUNT = 24
 const WORKERS = 2
-/** That no call starts has no condition to wait for. This is far longer than any call or retry here takes to start. */
-const QUIET_MS = 300
+const BACKOFF_MS = 10
 
 type Handler = (message: MessageExt, context: object) => unknown
 type Options = Partial<PushConsumerOptions>
@@ -86,6 +85,19 @@ function blocking() {
   return { calls, handle, open: () => open() }
 }
 
+/**
+ * Shows that a call would have started by now: another group, which begins only now, has made as many as `calls`. Its
+ * first call fails if there are more calls than messages.
+ */
+async function untilAnotherGroupHasMade(way: Way, calls: number, messages = calls): Promise<void> {
+  await using t = await backlog(way, messages)
+  let made = 0
+  const handle: Handler = () => assert.ok(made++ >= calls - messages, 'planned failure')
+  await using consumer = t.consumer(handle, { retry: { backoff: BACKOFF_MS } })
+  await consumer.start()
+  await until('the other group has finished', () => made >= calls)
+}
+
 const firstAttempts = (count = COUNT): string[] =>
   numbers(count)
     .map(n => `${n} 0`)
@@ -101,7 +113,7 @@ for (const [name, way] of Object.entries(WAYS)) {
       await until('all workers are busy', () => calls.length === WORKERS)
       consumer.pause()
       open()
-      await sleep(QUIET_MS)
+      await untilAnotherGroupHasMade(way, COUNT)
       const { paused, healthy, queues } = await consumer.health()
       assert.deepEqual([calls.length, consumer.paused, paused, healthy], [WORKERS, true, true, true])
       const own = queues.filter(({ messageQueue }) => messageQueue.topic === t.at.topic)
@@ -159,10 +171,12 @@ for (const [name, way] of Object.entries(WAYS)) {
           consumer.pause()
           throw new Error('the database is down')
         }
-        await using consumer: PushConsumer | LiteTopicConsumer = t.consumer(failOnce, { retry: { backoff: 10 } })
+        await using consumer: PushConsumer | LiteTopicConsumer = t.consumer(failOnce, {
+          retry: { backoff: BACKOFF_MS }
+        })
         await consumer.start()
         await until('it has paused', () => consumer.paused)
-        await sleep(QUIET_MS)
+        await untilAnotherGroupHasMade(way, 2, 1)
         assert.deepEqual(attempts, [0])
         consumer.resume()
         await until('the retry', () => attempts.length === 2)
@@ -202,7 +216,15 @@ describe('a paused consumer', () => {
     await using consumer: PushConsumer | LiteTopicConsumer = t.consumer(handle, { consumeThreadMax: 4 })
     await consumer.start()
     await until('the running job has ended', () => consumer.paused && jobs > 0)
-    await sleep(QUIET_MS)
+    // The thread would take the waiting jobs before those of a group that begins later.
+    await using other = await backlog({}, 1)
+    let isMarked = false
+    await using marker = other.consumer(async (message, context) => {
+      await inThread(message, context)
+      isMarked = true
+    })
+    await marker.start()
+    await until("the thread has run the other group's job", () => isMarked)
     assert.equal(jobs, 1)
     consumer.resume()
     await until('the others have run', () => jobs === 4)

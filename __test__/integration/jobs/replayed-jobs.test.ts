@@ -166,7 +166,7 @@ describe('replayed jobs', { concurrency: true }, () => {
     await using t = await clientsOf(setup.server)
     await t.replay({ body: 'a' })
     await using worker = await t.join()
-    const [{ clientId }] = (await t.admin.groups.members(group))!.connections
+    const { clientId } = (await t.admin.groups.members(group))!.connections[0]!
     const query = { topic: retryTopic, consumerGroup: group, clientId, strategyName: 'AVG', messageModel: 'CLUSTERING' }
     const { body } = await setup.raw(RequestCode.QUERY_ASSIGNMENT, {}, Buffer.from(JSON.stringify(query)))
     assert.deepEqual(JSON.parse(String(body)).messageQueueAssignments, [])

@@ -1,7 +1,6 @@
 /** Limits for all members of a lite group together. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { GroupDetails } from '../../../ts/console/types.js'
 import type { GroupLimitSettings, LiteTopicConsumerOptions, LiteTopicListener, Server } from '../../../ts/index.js'
 import { VirtualClock, startServer } from '../../../ts/index.js'
@@ -13,9 +12,6 @@ import { succeeds } from '../../support/cli.js'
 import { gateway } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 import { LiteWorker } from '../helpers/lite-worker.js'
-
-/** Long enough for a call that a limit has failed to hold back to show. */
-const QUIET_MS = 300
 
 async function startMembers(count: number, options: LiteTopicConsumerOptions, listener: LiteTopicListener) {
   const members = await Promise.all(
@@ -37,6 +33,15 @@ describe('the limits of a lite group', () => {
     return { ...t, options: { ...t.at, consumerGroup } }
   }
 
+  /** A job that a limit has failed to hold back starts before one of a group that is only created now. */
+  async function untilAnotherGroupHasRun(): Promise<void> {
+    await using t = await limited({})
+    await t.send('marker', 'job')
+    let hasRun = false
+    await using _ = await startConsumer(t.options, () => void (hasRun = true))
+    await until('the other group has run its job', () => hasRun)
+  }
+
   it('hold for three workers together, also after one has crashed', async () => {
     await using t = await limited({ maxInFlight: 3, rateLimit: 5 })
     for (const tenant of numbers(10)) await t.send(tenant, ...numbers(3))
@@ -56,7 +61,7 @@ describe('the limits of a lite group', () => {
     try {
       await until('the others have two', () => running === 2)
       await crashing.kill()
-      await pause(QUIET_MS)
+      await untilAnotherGroupHasRun()
       assert.equal(most, 2, 'the job of the crashed worker still counts')
     } finally {
       open()
@@ -64,7 +69,7 @@ describe('the limits of a lite group', () => {
     // Each second allows five starts, and the crashed worker's tenant comes last, when its lease has ended.
     for (const count of [4, 9, 14, 19, 24, 27]) {
       await until(`${count} are done`, () => done.length >= count)
-      await pause(QUIET_MS)
+      await untilAnotherGroupHasRun()
       assert.equal(done.length, count)
       clock.advance(count < 27 ? 1_000 : 30_000)
     }
@@ -99,7 +104,7 @@ describe('the limits of a lite group', () => {
     })
     for (const count of [1, 2, 3]) {
       await until(`attempt ${count}`, () => attempts.length >= count)
-      await pause(QUIET_MS)
+      await untilAnotherGroupHasRun()
       assert.deepEqual(attempts, [0, 1, 2].slice(0, count))
       clock.advance(1_000)
     }
