@@ -11,10 +11,9 @@ const PIECE = Buffer.alloc(32 * 1024)
 
 /**
  * Writes a file and removes it, so that no measure pays for what the machine did with its memory before: a virtual machine gives
- * free pages back to its host within seconds, and the first touch of such a page costs 3 to 11 us instead of 0.3
- * (docs/reference/performance.md). What the file's pages were is what the next files get; memory of a process that was
- * touched and given back is, as a rule, not. Takes some seconds, and at most 3 GiB or half of what is free. Then
- * everything is synced: else the next who syncs waits for the disk to give up what was removed.
+ * free pages back to its host within seconds, and the first touch of such a page costs 3 to 11 us instead of 0.3.
+ * The next files get this file's pages, but as a rule not the memory that a process has freed. It takes some seconds,
+ * and at most 3 GiB or half of what is free. Then it syncs, or the next sync would wait for the file's removal.
  */
 export function warmMemory(gib = ENOUGH_GIB): void {
   const bytes = Math.min(Math.min(gib, ENOUGH_GIB) * BYTES_PER_GIB, freemem() / 2)
