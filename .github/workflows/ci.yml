@@ -124,7 +124,7 @@ jobs:
       # long/upgrade and long/operator-year skip without PREVIOUS_RELEASE.
       - name: Build the previous release
         env:
-          RELEASE_BEFORE_TAGS: 3ca8f7bf5609d9c3c0ecb9094e4d2e7de21ec1e9
+          RELEASE_BEFORE_TAGS: b956ac433a1ae1080098f29a22b2a938cb3808a6
         run: |
           # The newest tag before this commit, so that a release is not upgraded to itself.
           release=$(git describe --tags --match 'v*' --abbrev=0 HEAD^ 2>/dev/null || echo "$RELEASE_BEFORE_TAGS")

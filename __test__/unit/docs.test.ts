@@ -203,6 +203,8 @@ describe('the documentation', () => {
     const options = tables.flatMap(table => Object.entries(table) as [string, Option<unknown>][])
     const wrong = options.filter(([name, { default: value }]) => {
       const told = rows.filter(([, option]) => option === name).map(([, , text]) => text)
+      // `options.autoBatch` reads as false when it is not set, but passing false has another effect.
+      if (name === 'autoBatch') return !told.includes('not set')
       const isPlain = typeof value === 'number' || typeof value === 'boolean'
       return isPlain ? !told.includes(`\`${value}\``) : told.length === 0
     })
