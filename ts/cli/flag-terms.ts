@@ -1,7 +1,7 @@
 const NAME_SERVER_OPTION = 'the option namesrvAddr'
 
 /**
- * How an error of the clients names an option or a method, and how the command line has to. Each is a whole phrase,
+ * How an error of the clients names an option, and how the command line has to. Each is a whole phrase,
  * because a user's file may be called `tls.key`, and a topic `tunnel`.
  */
 const FLAG_TERMS: Readonly<Record<string, string>> = {
@@ -20,18 +20,18 @@ const FLAG_TERMS: Readonly<Record<string, string>> = {
   'tls.passphrase': 'ROCKETMQ_TLS_PASSPHRASE',
   'needs allowDeletions': 'needs --allow-deletions',
   'without onlyGroup': 'without --only-group',
-  'name one of them': 'name one with --cluster',
-  'use topics.update()': 'use topics update',
-  'use groups.update()': 'use groups update'
+  'name one of them': 'name one with --cluster'
 }
+/** Its command depends on what exists already, so it is no fixed phrase. */
+const UPDATE_METHOD = /(?<= already has a (topic|group) \S+; use )update\(\)/
 
-const escaped = (phrase: string): string => phrase.replaceAll(/[.()]/g, String.raw`\$&`)
+const escaped = (phrase: string): string => phrase.replaceAll('.', String.raw`\.`)
 /** A phrase does not match the beginning of a longer name. */
 const ANY_PHRASE = new RegExp(String.raw`(?:${Object.keys(FLAG_TERMS).map(escaped).join('|')})(?!\.?\w)`, 'g')
 
 /** @param nameServerSource where the name servers came from, unless that is their flag */
 export function withFlagTerms(text: string, nameServerSource: string | undefined): string {
-  return text.replaceAll(ANY_PHRASE, phrase => {
+  return text.replace(UPDATE_METHOD, '$1s update').replaceAll(ANY_PHRASE, phrase => {
     if (phrase === NAME_SERVER_OPTION && nameServerSource !== undefined) return nameServerSource
     return FLAG_TERMS[phrase]!
   })

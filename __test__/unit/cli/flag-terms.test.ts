@@ -7,7 +7,7 @@ it('an error names the flag in place of the option', () => {
     ['(if it requires TLS, set the option tls)', '(if it requires TLS, set the option --tls)'],
     ['see the option tls.ca.', 'see the option --tls-ca.'],
     ['set the options tls.cert and tls.key', 'set the options --tls-cert and --tls-key'],
-    ['use topics.update() to change it', 'use topics update to change it'],
+    ['a already has a group G; use update()', 'a already has a group G; use groups update'],
     ['check the option namesrvAddr', 'check NAMESRV_ADDR']
   ]) {
     assert.equal(withFlagTerms(error!, 'NAMESRV_ADDR'), shown)

@@ -94,7 +94,7 @@ export class GroupAdmin {
     const taken = brokers.find((_broker, at) => present[at] !== undefined)
     if (taken !== undefined) {
       throw new InvalidArgumentError(
-        `broker ${taken.brokerName} already has a group ${group}; use groups.update() to change it`,
+        `broker ${taken.brokerName} already has a group ${group}; use update() to change it`,
         { reason: 'exists' }
       )
     }

@@ -155,7 +155,7 @@ export class TopicAdmin {
     const taken = brokers.find((_broker, at) => having[at])
     if (taken !== undefined) {
       throw new InvalidArgumentError(
-        `broker ${taken.brokerName} already has a topic ${topic}; use topics.update() to change it`,
+        `broker ${taken.brokerName} already has a topic ${topic}; use update() to change it`,
         { reason: 'exists' }
       )
     }
