@@ -100,8 +100,7 @@ static AGED: LazyLock<Aged> = LazyLock::new(|| {
     let scene = Scene::at(START_MS, 0);
     let disk = scene.first_run();
     let (earlier, master) = (disk.fork(), scene.master(1, disk, &no_reserved_time()));
-    // So much that the indexes write their files.
-    (0..17).for_each(|_| assert_eq!(master.send(&"x".repeat(600_000)), SUCCESS));
+    fill_until_indexes_are_written(&master);
     until("the log has lost its start", || {
         scene.clock.advance(Duration::from_secs(10));
         master.fact("commitLogMinOffset") >= 16 << 20
@@ -109,6 +108,10 @@ static AGED: LazyLock<Aged> = LazyLock::new(|| {
     let deleted_at_ms = scene.clock.now_ms();
     Aged { disk: scene.write_and_stop(master, "second"), earlier, deleted_at_ms }
 });
+
+fn fill_until_indexes_are_written(master: &Replica) {
+    (0..17).for_each(|_| assert_eq!(master.send(&"x".repeat(600_000)), SUCCESS));
+}
 
 fn no_reserved_time() -> String {
     format!("fileReservedTime=0 deleteWhen={}", Vec::from_iter((0..24).map(|hour| format!("{hour:02}"))).join(";"))
@@ -259,6 +262,10 @@ fn an_outdated_checkpoint_at_most_repeats_messages() {
 #[test]
 fn verify_finds_a_damaged_index_and_rebuild_repairs_it() {
     let (scene, disk) = aged();
+    // The file with the first id has expired, and the second id is in none yet.
+    let master = scene.master(1, disk, "");
+    fill_until_indexes_are_written(&master);
+    let disk = master.stop();
     let indexes = Vec::from_iter(STATES.iter().filter_map(|state| Some(Path::new("/store").join(state.index?))));
     for index in &indexes {
         let names = disk.read_dir(index).unwrap().into_iter().map(|entry| entry.name.into_string().unwrap());
