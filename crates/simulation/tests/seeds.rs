@@ -116,6 +116,11 @@ mod scenario {
         fn the_successor_of_a_crashed_master_finds_the_delayed_messages_that_were_delivered() {
             run("crash-after-delivery");
         }
+
+        #[test]
+        fn a_crash_after_a_purge_repeats_no_delayed_message() {
+            run("crash-after-purge");
+        }
     }
 
     mod clocks {

@@ -426,18 +426,23 @@ impl MessageStore {
         })
     }
 
-    /// Offset and store timestamp of a topic's newest record with a key that has expired, was purged or was deleted with the topic.
-    /// It is found until its file of the commit log is deleted.
+    /// Offset and store timestamp of a topic's newest `wanted` record with a key that has expired, was purged or was
+    /// deleted with the topic. It is found until its file of the commit log is deleted.
     ///
     /// # Errors
     /// As [`query`](Self::query).
-    pub fn newest_dropped(&self, topic: &str, key: IndexKey<'_>) -> Result<Option<(i64, i64)>, StoreError> {
+    pub fn newest_dropped(
+        &self,
+        topic: &str,
+        key: IndexKey<'_>,
+        wanted: impl Fn(&RecordParts<'_>) -> bool,
+    ) -> Result<Option<(i64, i64)>, StoreError> {
         self.while_open(|| {
             let (mut checker, mut newest) = (self.history.integrity.checker(), None);
             let mut is_match = |offset| {
                 let time_if_dropped = |record: &RecordParts<'_>| {
                     let is_it = *record.topic == *topic.as_bytes() && key.is_in(record.properties);
-                    (is_it && (self.history.is_cut_off(record) || self.is_deleted(topic, offset)))
+                    (is_it && (self.history.is_cut_off(record) || self.is_deleted(topic, offset)) && wanted(record))
                         .then(|| (offset, record.store_timestamp()))
                 };
                 self.history.cold.before_record(&mut checker, offset)?;

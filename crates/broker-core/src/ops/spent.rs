@@ -49,7 +49,7 @@ pub(super) fn is_removed(core: &Core, record: &MessageRecord<'_>) -> Result<bool
         }
         check_may_block()?;
         // Nothing else says of a half message that it was committed.
-        if (position < cutoff && !is_half || store.newest_dropped(topic, id).map_err(store_error)?.is_some())
+        if (position < cutoff && !is_half || store.newest_dropped(topic, id, |_| true).map_err(store_error)?.is_some())
             && !is_unfinished(core, record, origin.retried_by()).map_err(store_error)?
             && store.query(topic, id, 1, 0, i64::MAX).map_err(store_error)?.physical_offsets.is_empty()
         {

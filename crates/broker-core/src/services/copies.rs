@@ -2,7 +2,7 @@
 //! that it counts, so after a crash only the log shows the last of those.
 
 use rocketmq_codec::message::properties::name;
-use rocketmq_codec::message::{MessageRecord, RecordParts, properties};
+use rocketmq_codec::message::{MessageRecord, RecordParts, decode_record, properties};
 use rocketmq_store::{IndexKey, MessageStore};
 
 use super::runner::Attempt;
@@ -27,7 +27,8 @@ pub(super) enum Side {
     After,
 }
 
-/// Whether `topic` has a copy of `message` that is `wanted`. `None` if the index cannot tell.
+/// Whether a copy of `message` that is `wanted` was stored in `topic`, even if it has expired or was purged since.
+/// `None` if the index cannot tell.
 pub(super) fn has_copy(
     store: &MessageStore,
     message: &MessageRecord<'_>,
@@ -46,10 +47,17 @@ pub(super) fn has_copy(
         found => found?,
     };
     let (own, mut buffer) = (identity(message), Vec::new());
+    let is_copy = |other: &MessageRecord<'_>| identity(other) == own && wanted(other);
     for position in found.physical_offsets {
-        if read_record(store, position, &mut buffer)?.is_some_and(|other| identity(&other) == own && wanted(&other)) {
+        if read_record(store, position, &mut buffer)?.is_some_and(|other| is_copy(&other)) {
             return Ok(Some(true));
         }
     }
-    Ok(Some(false))
+    if store.cutoff(topic) <= positions.start {
+        return Ok(Some(false));
+    }
+    let is_dropped_copy = |record: &RecordParts<'_>| {
+        is_on_side(record) && decode_record(record.record, false).is_ok_and(|(other, _)| is_copy(&other))
+    };
+    Ok(Some(store.newest_dropped(topic, IndexKey::Unique(id), is_dropped_copy)?.is_some()))
 }

@@ -37,6 +37,7 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("called-off-hand-over", planned_stops::called_off),
     ("delayed-twins", planned_stops::twins),
     ("crash-after-delivery", planned_stops::crash_after_delivery),
+    ("crash-after-purge", planned_stops::crash_after_purge),
     ("drifted-clocks", clocks::drifted),
     ("drain-with-drifted-clocks", clocks::drain_with_drifted),
     ("disputed-clocks", clocks::disputed),

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rocketmq_codec::request_code::PREPARE_HAND_OVER;
+use rocketmq_codec::request_code::{PREPARE_HAND_OVER, PURGE_TOPIC};
 
-use super::steps::{assert_stored, await_stored, client_at, send_message, set_topic, start_with};
+use super::steps::{assert_stored, await_stored, client_at, on_master, send_message, set_topic, start_with};
 use crate::cluster::Cluster;
 use crate::kernel;
 use crate::layout::Layout;
@@ -82,4 +82,24 @@ pub(super) fn crash_after_delivery() {
     }
     await_well(&mut cluster);
     assert_stored(&cluster, TOPIC, &names);
+}
+
+/// A delivery whose copy was purged is not repeated, and neither are the later ones of its level.
+pub(super) fn crash_after_purge() {
+    const PURGED: &str = "Drafts";
+    let mut cluster = start_with(Plan { nodes: 1, ..Plan::fixed(Layout::PLAIN) }, "");
+    set_topic(&cluster, PURGED, "");
+    set_topic(&cluster, TOPIC, "");
+    let master = await_well(&mut cluster);
+    send_message(&cluster, Message::new(PURGED, "purged", 0).with("DELAY", 1));
+    send_message(&cluster, Message::new(TOPIC, "kept", 0).with("DELAY", 1));
+    await_stored(&cluster, TOPIC, &["kept"]);
+    assert_stored(&cluster, PURGED, &["purged"]);
+    on_master(&cluster, |client| client.call(PURGE_TOPIC, &[("topic", &PURGED), ("before", &i64::MAX)], &[]));
+    trace!("FAULT a kill: node {master}");
+    cluster.node(master).kill();
+    await_well(&mut cluster);
+    send_message(&cluster, Message::new(TOPIC, "last", 0).with("DELAY", 1));
+    await_stored(&cluster, TOPIC, &["kept", "last"]);
+    assert_stored(&cluster, PURGED, &[]);
 }

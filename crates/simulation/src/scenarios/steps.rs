@@ -26,7 +26,8 @@ pub(super) fn start_with(plan: Plan, settings: &str) -> Cluster {
 
 /// Repeats a request to the current master until it succeeds.
 pub(super) fn on_master<T>(cluster: &Cluster, mut request: impl FnMut(&mut Client) -> Attempt<T>) -> T {
-    until(|| request(&mut cluster.client_of_master(cluster.first_set.first_group())?))
+    let group = cluster.first_set.first_group();
+    until(|| request(&mut Client::new(cluster.plan, Some(group.address_on(cluster.master()?)))))
 }
 
 /// A client of the first replica group's broker on `host`, whatever its role.

@@ -71,7 +71,9 @@ pub fn gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, Ref
 fn read_gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, StoreError> {
     let (store, dlq, mut gaps) = (&core.store, names::dlq_topic(group), Gaps::default());
     for name in failure_topics(core, topic, group) {
-        let Some((position, stored_ms)) = store.newest_dropped(&name, IndexKey::Unique(id))? else { continue };
+        let Some((position, stored_ms)) = store.newest_dropped(&name, IndexKey::Unique(id), |_| true)? else {
+            continue;
+        };
         let is_letter = name == dlq && !store.is_deleted(&name, position);
         let newest = if is_letter { &mut gaps.dropped_letter_ms } else { &mut gaps.dropped_other_ms };
         *newest = (*newest).max(Some(stored_ms));
