@@ -216,6 +216,9 @@ describe("behind Apache's proxy, with two brokers", () => {
       await cluster.admin.messages.replay(topic)
       const [replayed] = await next
       assert.deepEqual([replayed?.topic, String(replayed?.body), replayed?.reconsumeTimes], [topic, 'crashes', 0])
+      const { queues } = await cluster.admin.topics.stats(topic)
+      const stored = queues.reduce((sum, { maxOffset }) => sum + maxOffset.toNumber(), 0)
+      assert.equal(stored, 2, 'the replay is in the topic, and not only in its retry topic')
     })
 
     it("reports a replay that waits in the group's retry topic, which the proxy cannot pop", async () => {

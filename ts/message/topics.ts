@@ -24,6 +24,17 @@ export function retryTopicOf(group: string): string {
   return RETRY_PREFIX + group
 }
 
+/** The two names that a POP group's retry topic for a topic can have (`common/KeyBuilder.java#buildPopRetryTopic`). */
+export function popRetryTopics(group: string, topic: string): string[] {
+  return ['_', '+'].map(separator => retryTopicOf(group) + separator + topic)
+}
+
+/** The topic whose retries a POP group has in `retryTopic`; undefined if that is no such topic of the group. */
+export function topicOfPopRetries(retryTopic: string, group: string): string | undefined {
+  const prefix = popRetryTopics(group, '').find(each => retryTopic.startsWith(each))
+  return prefix === undefined ? undefined : retryTopic.slice(prefix.length)
+}
+
 /** A group's dead-letter topic. */
 export function deadLetterTopicOf(group: string): string {
   return DEAD_LETTER_PREFIX + group

@@ -2,7 +2,14 @@
 import { messagesIn } from '../../client/stored-messages.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
-import { SCHEDULE_TOPIC, TIMER_TOPIC, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+import {
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  deadLetterTopicOf,
+  popRetryTopics,
+  retryTopicOf,
+  topicOfPopRetries
+} from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { originOf } from '../../message/origin.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
@@ -48,8 +55,8 @@ export function isDelayed({ topic }: MessageExt): boolean {
 export function topicOf(record: MessageExt): string {
   const place = (isDelayed(record) ? record.getProperty('REAL_TOPIC') : undefined) ?? record.topic
   const group = record.getProperty('ORIGIN_GROUP')
-  const isRevived = group !== undefined && popRetryTopics(group, '').some(prefix => place.startsWith(prefix))
-  return isRevived ? place.slice(retryTopicOf(group).length + 1) : (originOf(record) ?? place)
+  const revivedFrom = group === undefined ? undefined : topicOfPopRetries(place, group)
+  return revivedFrom ?? originOf(record) ?? place
 }
 
 /** The record that was written last. Brokers' clocks may differ, so across brokers the attempts decide. */
@@ -145,9 +152,4 @@ export async function queryIndex(
     if (hasResponseCode(error, ResponseCode.QUERY_NOT_FOUND)) return []
     throw error
   }
-}
-
-/** `common/KeyBuilder.java#buildPopRetryTopic` */
-export function popRetryTopics(group: string, topic: string): string[] {
-  return ['_', '+'].map(separator => retryTopicOf(group) + separator + topic)
 }
