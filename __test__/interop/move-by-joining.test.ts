@@ -264,9 +264,10 @@ describe('a move by joining the old cluster', () => {
     await page.goBack()
     await shop.untilSendingTo(OLD)
     await shop.sendEntries(100, OLD)
+    // Counted while orders still arrive, because on a busy machine the program can take longer than they wait.
+    assert.match(await countWaiting(nameServer.address, OLD, 'billing'), /delayed [1-9]\d*, timers [1-9]/)
     await page.switchToNew()
     const whenReadOnly = shop.deliveries.length
-    assert.match(await countWaiting(nameServer.address, OLD, 'billing'), /delayed [1-9]\d*, timers [1-9]/)
     await shop.untilSendingTo(NEW)
     await until('the ledger has no lag', async () =>
       (await admin.groups.lag('books', { topic: 'Ledger' })).lag.isZero()
