@@ -14,10 +14,12 @@ import {
   startServer
 } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { timers } from '../../../ts/timers.js'
 import { LISTENER_FAILURE, OUTAGE, allow } from '../../support/background-errors.js'
 import {
   type ConsumerOptions,
   TestConsumer,
+  gateway,
   numbered,
   sendTexts,
   startAdmin,
@@ -377,6 +379,24 @@ describe('the gRPC of a proxy', () => {
       assert.equal(scene.grpc.suspends[0], isHandedBack)
     })
   }
+
+  it('sends no heartbeat before the proxy has replied to its settings', async t => {
+    await using scene = await scripted('slow-settings')
+    const { calls } = scene.grpc
+    const reply = gateway()
+    scene.grpc.readsSettings = reply.passed
+    const intervals = t.mock.method(timers, 'setInterval')
+    const starting = startWorker(scene.proxy, { topic: 'slow-settings' })
+    await until('it announces itself', () => calls.includes('Telemetry'))
+    const [heartbeat] = intervals.mock.calls.findLast(call => call.arguments[1] === 10_000)!.arguments
+    heartbeat()
+    reply.open()
+    await using _ = await starting
+    await until('it receives', () => calls.includes('ReceiveMessage'))
+    assert.ok(!calls.includes('Heartbeat'), calls.join())
+    heartbeat()
+    await until('a later heartbeat is sent', () => calls.includes('Heartbeat'))
+  })
 
   const tooLong = Buffer.from([0, 4, 0, 0, 0])
   for (const [what, bytes, message] of [

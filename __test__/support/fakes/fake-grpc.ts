@@ -54,6 +54,8 @@ export class FakeGrpc {
   readonly suspends: boolean[] = []
   /** For so many further acknowledgements it responds as a balancer without a proxy behind it. */
   unavailableAcks = 0
+  /** It replies to a client's settings only once this has resolved. */
+  readsSettings: Promise<void> = Promise.resolve()
   /** By default a receive is held for good. */
   onReceive: (receive: Receive) => void = () => undefined
   readonly #server = createServer()
@@ -87,7 +89,8 @@ export class FakeGrpc {
     stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('data', (chunk: Buffer) => {
       const request = new Decoded(chunk.subarray(5))
-      if (method === 'Telemetry') return void stream.write(framed(encode([OK, SETTINGS])))
+      if (method === 'Telemetry')
+        return void this.readsSettings.then(() => stream.write(framed(encode([OK, SETTINGS]))))
       if (method === 'ReceiveMessage') {
         const topic = request.message(2).message(1).text(2)
         const respond = (bytes: Buffer): void => void stream.end(bytes)

@@ -69,6 +69,8 @@ export class Session {
   /** Undefined while the proxy may not know this client. */
   #settings: Promise<GroupSettings> | undefined
   #telemetry: Call | undefined
+  /** Whether the proxy has replied to the settings on that call. */
+  #isAnnounced = false
   #heartbeats: NodeJS.Timeout | undefined
   #lastCallMs = 0
   #hasSpokenGrpc = false
@@ -161,6 +163,7 @@ export class Session {
     this.#telemetry?.end()
     const call = connection.call('Telemetry', { headers: this.#headers(), onMessage })
     this.#telemetry = call
+    this.#isAnnounced = false
     const ended = call.ended
       .finally(() => {
         if (this.#telemetry === call) this.#settings = undefined
@@ -170,6 +173,7 @@ export class Session {
       })
     call.write(this.#settingsCommand())
     const settings = await connection.within(this.#timeoutMs(0), call, Promise.race([reply, ended]))
+    if (this.#telemetry === call) this.#isAnnounced = true
     this.#hasSpokenGrpc = true
     this.roundTripMs = timers.now() - startMs
     return settings
@@ -198,6 +202,8 @@ export class Session {
     if (timers.now() - this.#lastCallMs > IDLE_MS) return this.#leave()
     // The next call announces this client anyway.
     if (this.#settings === undefined || this.#connection?.isUsable !== true) return
+    // A heartbeat could overtake the settings, and the proxy would then refuse it.
+    if (!this.#isAnnounced) return
     // The subscriptions may have changed here, and the group's limit at the proxy.
     this.#telemetry?.write(this.#settingsCommand())
     const group: Field = [1, resource(this.#context.config.consumerGroup)]
