@@ -52,36 +52,41 @@ async function measure(pid: number, dataDir: string, metricsAddress: string) {
   }
 }
 
-it('memory, metrics and tables level off while topics come and go', { skip: process.platform !== 'linux' }, async t => {
-  using directory = new TemporaryDirectory()
-  const lines: string[] = []
-  const clock = realMinutes === undefined ? 'virtual' : 'system'
-  const options = { cwd: repositoryRoot(), onLine: (line: string) => void lines.push(line) }
-  const server = new OwnedProcess(process.execPath, ['-e', SERVER, directory.path, clock], options)
-  t.after(() => server.kill())
-  const [namesrvAddr, metricsAddress] = (await until('the server has started', () => lines[0])).split(' ')
-  await using workload = new Workload(namesrvAddr!)
-  await workload.start()
+it(
+  'memory, metrics and tables level off while topics come and go',
+  { skip: process.platform !== 'linux' },
+  async () => {
+    using directory = new TemporaryDirectory()
+    const lines: string[] = []
+    const clock = realMinutes === undefined ? 'virtual' : 'system'
+    const options = { cwd: repositoryRoot(), onLine: (line: string) => void lines.push(line) }
+    const server = new OwnedProcess(process.execPath, ['-e', SERVER, directory.path, clock], options)
+    // The server has to end before its directory is removed.
+    await using _ = { [Symbol.asyncDispose]: () => server.kill() }
+    const [namesrvAddr, metricsAddress] = (await until('the server has started', () => lines[0])).split(' ')
+    await using workload = new Workload(namesrvAddr!)
+    await workload.start()
 
-  const samples: Awaited<ReturnType<typeof measure>>[] = []
-  const repeat = async (step: () => Promise<unknown>, pauseMs: number): Promise<void> => {
-    while (samples.length <= SAMPLES) await step().then(() => pause(pauseMs))
-  }
-  const sample = async (): Promise<void> => {
-    samples.push(await measure(server.pid, directory.path, metricsAddress!))
-    console.log(`${samples.length - 1} of ${SAMPLES}: ${workload.sent} sent, ${JSON.stringify(samples.at(-1))}`)
-  }
-  await Promise.all([
-    repeat(() => workload.round(), ROUND_PAUSE_MS),
-    repeat(() => workload.visit(), VISIT_PAUSE_MS),
-    repeat(sample, DURATION_MS / SAMPLES)
-  ])
-  await until('every message is finished', () => workload.finished >= workload.sent)
+    const samples: Awaited<ReturnType<typeof measure>>[] = []
+    const repeat = async (step: () => Promise<unknown>, pauseMs: number): Promise<void> => {
+      while (samples.length <= SAMPLES) await step().then(() => pause(pauseMs))
+    }
+    const sample = async (): Promise<void> => {
+      samples.push(await measure(server.pid, directory.path, metricsAddress!))
+      console.log(`${samples.length - 1} of ${SAMPLES}: ${workload.sent} sent, ${JSON.stringify(samples.at(-1))}`)
+    }
+    await Promise.all([
+      repeat(() => workload.round(), ROUND_PAUSE_MS),
+      repeat(() => workload.visit(), VISIT_PAUSE_MS),
+      repeat(sample, DURATION_MS / SAMPLES)
+    ])
+    await until('every message is finished', () => workload.finished >= workload.sent)
 
-  const [first, last] = [samples[FIRST_STEADY_SAMPLE]!, samples.at(-1)!]
-  // A client keeps its idle topics for up to 40 minutes, so its heap rises for longer than the warm-up lasts.
-  const limits = { brokerBytes: 5 * MB, clientBytes: 5 * MB, metricLines: 150, configBytes: 20_000 }
-  for (const [name, limit] of Object.entries(limits) as [keyof typeof limits, number][]) {
-    assert.ok(last[name] - first[name] < limit, `${name} has grown from ${first[name]} to ${last[name]}`)
+    const [first, last] = [samples[FIRST_STEADY_SAMPLE]!, samples.at(-1)!]
+    // A client keeps its idle topics for up to 40 minutes, so its heap rises for longer than the warm-up lasts.
+    const limits = { brokerBytes: 5 * MB, clientBytes: 5 * MB, metricLines: 150, configBytes: 20_000 }
+    for (const [name, limit] of Object.entries(limits) as [keyof typeof limits, number][]) {
+      assert.ok(last[name] - first[name] < limit, `${name} has grown from ${first[name]} to ${last[name]}`)
+    }
   }
-})
+)
