@@ -16,13 +16,15 @@ export async function installLibrdkafka(): Promise<{ directory: string; versions
     const create = ['create', '-q', '-y', '-p', library, '-c', 'conda-forge', `librdkafka=${LIBRARY_VERSION}`]
     await promisify(execFile)('micromamba', create)
   }
+  const nodePrefix = dirname(dirname(process.execPath))
   const directory = await installPackages([CLIENT], {
     BUILD_LIBRDKAFKA: '0',
-    CXXFLAGS: `-I${library}/include/librdkafka`,
+    // conda-forge's Node.js has libuv's headers beside its own, where node-gyp does not look.
+    CXXFLAGS: `-I${library}/include/librdkafka -idirafter ${nodePrefix}/include`,
     LDFLAGS: `-L${library}/lib -Wl,-rpath,${library}/lib`,
     JOBS: 'max',
     // The headers of the running Node.js, which node-gyp would otherwise download.
-    npm_config_nodedir: dirname(dirname(process.execPath))
+    npm_config_nodedir: nodePrefix
   })
   return { directory, versions: `${CLIENT} on librdkafka ${LIBRARY_VERSION}` }
 }
