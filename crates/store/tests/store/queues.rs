@@ -224,11 +224,15 @@ fn an_empty_file_that_somebody_else_made_for_a_queue_is_taken_and_any_other_is_n
             let clock = Arc::new(VirtualClock::new(START_MS));
             let store = open_with(small("/store"), &fs, &clock).unwrap();
             if is_known {
-                put(&store, "Topic", 0, b"one").unwrap();
+                store.queue("Topic", 0).unwrap();
             }
             fs.create_dir_all(Path::new("/store/consumequeue/Topic/0")).unwrap();
             let path = Path::new("/store/consumequeue/Topic/0/00000000000000000000");
             fs.open(path, OpenMode::CreateNew).unwrap().write_all_at(&content, 0).unwrap();
+            // Only now, because a flush of this entry would take the file while it is still empty.
+            if is_known {
+                put(&store, "Topic", 0, b"one").unwrap();
+            }
             let taken = if is_known { store.close() } else { store.queue("Topic", 0).map(drop) };
             assert_eq!(taken.is_ok(), is_taken, "known {is_known}: {taken:?}");
             if is_taken {
