@@ -1,24 +1,21 @@
 /**
  * Type-checks the addon for other platforms without a cross compiler: `node scripts/check-targets.mjs [TARGET...]`, by default for
- * all `napi.targets` of package.json. It needs either `rustup target add TARGET` or `rustup component add rust-src`.
+ * all `napi.targets` of package.json. It needs `rustup target add TARGET`.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
+import { needTarget } from './cross/tools.mjs'
 
 const output = (command, ...args) => execFileSync(command, args, { encoding: 'utf8', maxBuffer: 2 ** 26 }).trim()
 
 function check(target) {
+  needTarget(target)
   console.log(`checking ${target}`)
   const args = ['check', '--quiet', '--package', 'rocketmq-node', '--target', target]
   // Overriding a `links` key skips the build script that would compile that C library.
   const { packages } = JSON.parse(output('cargo', 'metadata', '--format-version=1', `--filter-platform=${target}`))
   for (const { links } of packages) if (links) args.push('--config', `target.${target}.${links}.rustc-link-lib=[]`)
-  const env = { ...process.env }
-  if (!existsSync(output('rustc', '--print', 'target-libdir', '--target', target))) {
-    args.push('-Zbuild-std=std')
-    env.RUSTC_BOOTSTRAP = '1'
-  }
-  return spawnSync('cargo', [...args, '--target-dir', 'target/cross'], { env, stdio: 'inherit' }).status === 0
+  return spawnSync('cargo', [...args, '--target-dir', 'target/cross'], { stdio: 'inherit' }).status === 0
 }
 
 const given = process.argv.slice(2)

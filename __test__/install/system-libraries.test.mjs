@@ -34,6 +34,6 @@ function stringPoolOffset(library) {
 it('no release addon has a misaligned string pool, which macOS 27 refuses to load', () => {
   for (const [addon, bytes] of addons.filter(([file]) => file.includes('darwin'))) {
     const offset = stringPoolOffset(Buffer.from(bytes, 'latin1'))
-    assert.equal(offset % 8, 0, `${addon} is misaligned: do not strip it with a Rust before 1.98`)
+    assert.equal(offset % 8, 0, `${addon} is misaligned`)
   }
 })

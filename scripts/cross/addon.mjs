@@ -1,9 +1,9 @@
 /** Builds the release addon of a platform into npm/addons. */
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { basename, delimiter, join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { parseTriple } from '@napi-rs/cli'
 import { macosArguments } from './macos.mjs'
-import { output, run, rustFor, zigTools } from './tools.mjs'
+import { needTarget, output, run, zigTools } from './tools.mjs'
 import { windowsEnvironment } from './windows.mjs'
 
 const { napi } = JSON.parse(readFileSync('package.json', 'utf8'))
@@ -25,30 +25,24 @@ const MACOS_ENVIRONMENT = { MACOSX_DEPLOYMENT_TARGET: '11.0' }
 
 /** How Linux builds for `target`. Zig links, so that the addons for glibc run with 2.17. */
 function crossBuild(target) {
+  needTarget(target)
   const { bin, zig } = zigTools()
-  const { sysroot, buildsStd } = rustFor(target)
-  const env = { PATH: [bin, join(sysroot, 'bin'), process.env.PATH].join(delimiter), CFLAGS: NO_AVX512 }
-  // Its own directory, or cargo would rebuild everything whenever the compiler or the linker changes.
-  const build = { directory: join('target/zig', basename(sysroot)), args: ['zigbuild', '--target', target], env }
+  const env = { PATH: [bin, process.env.PATH].join(delimiter), CFLAGS: NO_AVX512 }
+  // Its own directory, or cargo would rebuild everything whenever the linker changes.
+  const build = { directory: 'target/zig', args: ['zigbuild', '--target', target], env }
   switch (parseTriple(target).platform) {
     case 'win32':
       return {
         ...build,
         args: ['build', '--target', target],
-        env: { ...env, ...windowsEnvironment(zig, sysroot) },
+        env: { ...env, ...windowsEnvironment(zig, output('rustc', ['--print', 'sysroot'])) },
         flaw: "linked without Microsoft's SDK"
       }
     case 'darwin':
       return { ...build, args: [...build.args, ...macosArguments(target)], flaw: "linked without Apple's SDK" }
     default:
       if (target.endsWith('-gnu')) return { ...build, args: ['zigbuild', '--target', `${target}.2.17`] }
-      if (!buildsStd) return build
-      return {
-        ...build,
-        args: [...build.args, '-Zbuild-std=std,panic_unwind'],
-        env: { ...env, RUSTC_BOOTSTRAP: '1' },
-        flaw: 'its standard library was built from source'
-      }
+      return build
   }
 }
 

@@ -1,18 +1,9 @@
-/** The compilers for other platforms. What this machine lacks is installed into .cache/. */
+/** The tools that build for other platforms. Zig is installed into .cache/. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 
 const ZIG = ['cargo-zigbuild==0.24.0', 'ziglang==0.15.2']
-/** The newest Rust for which conda-forge has all these standard libraries. It has none for musl. */
-const CONDA_RUST = '1.94.0'
-const CONDA_TARGETS = [
-  'x86_64-unknown-linux-gnu',
-  'aarch64-unknown-linux-gnu',
-  'x86_64-apple-darwin',
-  'aarch64-apple-darwin',
-  'x86_64-pc-windows-msvc'
-]
 
 export const run = (command, args, options) => execFileSync(command, args, { stdio: 'inherit', ...options })
 export const output = (command, args, options) =>
@@ -51,17 +42,8 @@ export function zigTools() {
   return { bin, zig: join(output(join(bin, 'python'), ['-c', 'import ziglang; print(ziglang.__path__[0])']), 'zig') }
 }
 
-/**
- * A Rust that can compile for `target`: the one on the path if it has that standard library, or else conda-forge's.
- * `buildsStd` is set if the standard library must be compiled from its source.
- */
-export function rustFor(target) {
-  if (existsSync(output('rustc', ['--print', 'target-libdir', '--target', target])))
-    return { sysroot: output('rustc', ['--print', 'sysroot']), buildsStd: false }
-  need('micromamba', `Rust has no standard library for ${target}. Install either, such as: rustup target add ${target}`)
-  const names = ['rust', 'rust-src', ...CONDA_TARGETS.map(each => `rust-std-${each}`)]
-  const sysroot = cached(`rust-${CONDA_RUST}`, directory =>
-    conda(directory, '--no-deps', ...names.map(name => `${name}=${CONDA_RUST}`))
-  )
-  return { sysroot, buildsStd: !CONDA_TARGETS.includes(target) }
+/** Fails unless Rust has the standard library for `target`. */
+export function needTarget(target) {
+  if (existsSync(output('rustc', ['--print', 'target-libdir', '--target', target]))) return
+  throw new Error(`Rust has no standard library for ${target}: run "rustup target add ${target}"`)
 }
