@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, RecursiveRwLock, RecursiveRwLockReadGuard};
 
 use crate::segment::Segment;
 use crate::{LogError, Segments};
@@ -23,7 +23,7 @@ pub(crate) struct Log {
     /// The next file, created in advance.
     pub(crate) next_file: Mutex<Option<Arc<Segment>>>,
     /// Read-locked while bytes are read or space is prepared, write-locked to cut or repair.
-    pub(crate) uncut: RwLock<()>,
+    pub(crate) uncut: RecursiveRwLock<()>,
 }
 
 /// The published bytes of a log. Clones read the same log.
@@ -36,7 +36,7 @@ impl LogReader {
     pub fn new(mut files: Segments) -> Self {
         files.is_shared = true;
         let end = AtomicU64::new(files.end_of_files());
-        Self(Arc::new(Log { files, end, next_file: Mutex::default(), uncut: RwLock::default() }))
+        Self(Arc::new(Log { files, end, next_file: Mutex::default(), uncut: RecursiveRwLock::default() }))
     }
 
     /// Its files. Bytes past [`end`](LogReader::end) may still change.
@@ -70,7 +70,7 @@ impl LogReader {
 
     /// A cursor over the currently published bytes.
     pub fn cursor(&self) -> Cursor<'_> {
-        let _uncut = self.0.uncut.read_recursive();
+        let _uncut = self.0.uncut.read();
         Cursor { _uncut, log: self, end: self.end(), current: None, scratch: Vec::new() }
     }
 }
@@ -79,7 +79,7 @@ impl LogReader {
 #[derive(Debug)]
 pub struct Cursor<'l> {
     log: &'l LogReader,
-    _uncut: RwLockReadGuard<'l, ()>,
+    _uncut: RecursiveRwLockReadGuard<'l, ()>,
     end: u64,
     current: Option<Arc<Segment>>,
     scratch: Vec<u8>,

@@ -27,7 +27,7 @@ impl SpaceAhead {
     /// Reserves the space after the part that is being written, in the next file too if that was created, and writes
     /// some of its zeros; true if there are more to be written.
     pub fn prepare(&self) -> Result<bool, LogError> {
-        let _uncut = self.log.0.uncut.read_recursive();
+        let _uncut = self.log.0.uncut.read();
         let files = self.log.files();
         let Some(last) = files.segments().pop().filter(|_| self.space != Space::AsWritten) else { return Ok(false) };
         let (end, how) = (self.log.end(), (files.segment_bytes(), self.space == Space::Mapped));
@@ -47,7 +47,7 @@ impl SpaceAhead {
     /// of the last file is written, because reserving blocks on a busy disk and then also blocks writes to the same
     /// file. Nothing is reserved if the disk is low on space.
     pub fn prepare_next_file(&self) -> Result<(), LogError> {
-        let _uncut = self.log.0.uncut.read_recursive();
+        let _uncut = self.log.0.uncut.read();
         let files = self.log.files();
         let Some(last) = files.segments().pop() else { return Ok(()) };
         let segment_bytes = files.segment_bytes();

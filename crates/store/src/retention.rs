@@ -110,7 +110,7 @@ impl Retention {
         }
         self.archiving.try_again();
         let manual = &store.manual_rounds;
-        let is_manual = manual.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok();
+        let is_manual = manual.try_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok();
         let max_used = nearest_percent(config.disk_max_used_space_ratio, StoreConfig::MAX_USED_PERCENT);
         let deletes_expired = is_manual || usage.percent() > max_used || is_hour_of(&config, store);
         self.delete_from_log(store, now, deletes_expired, config.delete_file_batch_max)

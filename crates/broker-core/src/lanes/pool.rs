@@ -128,7 +128,7 @@ impl Pool {
     fn count_thread(&self, jobs: usize) -> bool {
         let wanted = jobs.min(self.rules.max_threads);
         let one_more = |threads| (threads < wanted).then_some(threads + 1);
-        self.threads.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_more).is_ok()
+        self.threads.try_update(Ordering::SeqCst, Ordering::SeqCst, one_more).is_ok()
     }
 
     /// Starts a thread if too few are free. Returns whether there is any.

@@ -42,7 +42,10 @@ pub(super) fn to_message(buffer: &Bytes, record: &MessageRecord<'_>, topic: &str
     let body = plain_body(buffer, record).map_err(|error| error.to_string())?;
     let mut system = Box::new(SystemProperties {
         // The SDKs disagree on how a CRC32 is written.
-        body_digest: Some(Digest { r#type: DigestType::Md5.into(), checksum: format!("{:X}", Md5::digest(&body)) }),
+        body_digest: Some(Digest {
+            r#type: DigestType::Md5.into(),
+            checksum: base16ct::upper::encode_string(&Md5::digest(&body)),
+        }),
         body_encoding: Encoding::Identity.into(),
         born_timestamp: Some(Timestamp::from_ms(record.born_timestamp)),
         store_timestamp: Some(Timestamp::from_ms(record.store_timestamp)),

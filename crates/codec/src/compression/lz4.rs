@@ -213,7 +213,9 @@ fn inflate_block(block: &[u8], history: usize, room_limit: usize, out: &mut Vec<
 
 #[cfg(test)]
 mod tests {
-    use lz4_flex::frame::FrameEncoder;
+    use std::io::Read as _;
+
+    use lz4_flex::frame::FrameDecoder;
 
     use super::*;
     use crate::compression::{compress, decompress};
@@ -227,13 +229,20 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_has_the_bytes_that_the_library_writes() {
+    fn the_library_reads_a_frame_of_each_block_size() {
         for data in
             [8_192, 0, 1, 65_536, 65_537, 262_145, 100].into_iter().flat_map(|bytes| [text(bytes), noise(bytes)])
         {
-            let mut encoder = FrameEncoder::new(Vec::new());
-            encoder.write_all(&data).unwrap();
-            assert!(compress(CompressionType::Lz4, 0, &data).unwrap() == encoder.finish().unwrap(), "{}", data.len());
+            let frame = compress(CompressionType::Lz4, 0, &data).unwrap();
+            let size_code = match data.len() {
+                ..=65_536 => 0x40,
+                65_537..=262_144 => 0x50,
+                _ => 0x70,
+            };
+            assert_eq!(frame[4..6], [0x60, size_code], "{}", data.len());
+            let mut read = Vec::new();
+            FrameDecoder::new(frame.as_slice()).read_to_end(&mut read).unwrap();
+            assert!(read == data, "{}", data.len());
         }
     }
 

@@ -18,7 +18,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha1::Sha1;
 
 use super::{Command, FrameWriter, SerializeType};
@@ -72,7 +72,7 @@ impl Signer {
     /// A signer for the user called `access_key`.
     pub fn new(access_key: &str, secret_key: &str, security_token: Option<&str>) -> Self {
         // Keys of every length are possible: long ones are hashed first.
-        let mac = <Hmac<Sha1> as Mac>::new_from_slice(secret_key.as_bytes());
+        let mac = Hmac::<Sha1>::new_from_slice(secret_key.as_bytes());
         Self {
             access_key: access_key.to_owned(),
             security_token: security_token.map(str::to_owned),
@@ -130,15 +130,13 @@ impl Signer {
 
     /// The signature that [`Signer::verify_hex`] accepts.
     pub fn sign_hex(&self, content: &[u8]) -> String {
-        format!("{:X}", self.mac.clone().chain_update(content).finalize().into_bytes())
+        base16ct::upper::encode_string(&self.mac.clone().chain_update(content).finalize().into_bytes())
     }
 
     /// Whether `signature` is the HMAC of `content` in hex of either case, as gRPC clients sign. Compared in constant time.
     pub fn verify_hex(&self, content: &[u8], signature: &str) -> bool {
-        let digit = |byte: u8| char::from(byte).to_digit(16);
-        let byte = |pair: &[u8]| u8::try_from(digit(*pair.first()?)? << 4 | digit(*pair.get(1)?)?).ok();
-        let claimed: Option<Vec<u8>> = signature.as_bytes().chunks(2).map(byte).collect();
-        claimed.is_some_and(|claimed| self.mac.clone().chain_update(content).verify_slice(&claimed).is_ok())
+        let claimed = base16ct::mixed::decode_vec(signature);
+        claimed.is_ok_and(|claimed| self.mac.clone().chain_update(content).verify_slice(&claimed).is_ok())
     }
 
     /// Writes the signing fields through `field`, and returns the length of the signature, a placeholder that comes

@@ -107,9 +107,8 @@ fn unhex(id: &str) -> Option<([u8; MAX_ID_BYTES], bool)> {
         _ => return None,
     };
     let mut bytes = [0; MAX_ID_BYTES];
-    for (byte, pair) in bytes.iter_mut().zip(id.as_bytes().chunks_exact(2)) {
+    for (byte, [high, low]) in bytes.iter_mut().zip(id.as_bytes().as_chunks().0) {
         let nibble = |digit: &u8| char::from(*digit).to_digit(16);
-        let [high, low] = pair else { return None };
         *byte = u8::try_from(nibble(high)? << 4 | nibble(low)?).ok()?;
     }
     Some((bytes, v6))

@@ -138,7 +138,7 @@ impl PemFile {
         let document = pem.and_then(|pem| pkcs8::SecretDocument::from_pem(pem).ok());
         let encrypted = document
             .as_ref()
-            .and_then(|(_, document)| document.decode_msg::<pkcs8::EncryptedPrivateKeyInfo<'_>>().ok());
+            .and_then(|(_, document)| document.decode_msg::<pkcs8::EncryptedPrivateKeyInfoRef<'_>>().ok());
         let key = encrypted.and_then(|encrypted| encrypted.decrypt(password.expose()).ok()).ok_or_else(|| {
             self.error("keyPassword is wrong, or the key has a legacy cipher (convert it with openssl pkcs8 -topk8 -v2 aes-256-cbc)")
         })?;

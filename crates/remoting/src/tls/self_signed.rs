@@ -5,10 +5,11 @@ use std::sync::{Arc, LazyLock};
 use pkcs8::der::pem::{LineEnding, encode_string};
 use rcgen::{CertificateParams, DnType, KeyPair};
 use rocketmq_auth::SecurityError;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+
+use super::suites::all_suites;
 
 /// A new ECDSA P-256 key and its certificate, which does not expire: clients pin it.
 pub struct SelfSigned {
@@ -43,7 +44,7 @@ pub(super) fn process_identity() -> Result<Arc<CertifiedKey>, SecurityError> {
         let SelfSigned { certificate, key } = SelfSigned::new(vec!["localhost".to_owned()])?;
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(failed)?];
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(failed)?;
-        CertifiedKey::from_der(chain, key, &ring::default_provider()).map(Arc::new).map_err(failed)
+        CertifiedKey::from_der(chain, key, &all_suites()).map(Arc::new).map_err(failed)
     });
     IDENTITY.clone()
 }

@@ -24,6 +24,7 @@ static TLS12_SUITES: LazyLock<Vec<Tls12CipherSuite>> = LazyLock::new(|| {
 
 /// The provider of ring, with [`TLS12_RECORDS`].
 pub(super) fn all_suites() -> CryptoProvider {
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; Cargo.toml says why it is used")]
     let mut provider = ring::default_provider();
     provider.cipher_suites.retain(|suite| suite.tls13().is_some());
     provider.cipher_suites.extend(TLS12_SUITES.iter().map(SupportedCipherSuite::Tls12));
@@ -37,7 +38,7 @@ mod tests {
     #[test]
     fn the_suites_are_those_of_ring_and_only_tls_1_2_has_a_higher_limit() {
         let suites = all_suites().cipher_suites;
-        assert_eq!(suites, ring::default_provider().cipher_suites);
+        assert_eq!(suites, ring::DEFAULT_CIPHER_SUITES);
         for (own, of_ring) in suites.iter().zip(ring::DEFAULT_CIPHER_SUITES) {
             match own {
                 SupportedCipherSuite::Tls12(own) => assert!(own.common.confidentiality_limit >= 1 << 36, "{own:?}"),

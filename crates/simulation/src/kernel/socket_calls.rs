@@ -101,7 +101,7 @@ replace! {
     fn eventfd(count: c_uint, flags: c_int) -> c_int { Ok(with(|kernel| kernel.open())) }
 
     // Only to an eventfd, which is never read.
-    fn write(fd: Fd, bytes: *const u8, length: usize) -> isize [fd >= FIRST_FD] {
+    fn write(fd: Fd, bytes: *const c_void, length: usize) -> isize [fd >= FIRST_FD] {
         with(|kernel| kernel.signal(fd));
         preempt();
         Ok(length as isize)

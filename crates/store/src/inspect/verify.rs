@@ -231,7 +231,7 @@ impl<'a> Verifier<'a> {
         config.check()?;
         let (parts, _) = Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean, Vec::new())?;
         self.recovered_queues = Some((Arc::clone(&parts.queues), parts.losses.unidentified().collect()));
-        self.recovered = Some(Arc::clone(&overlay)).filter(|_| !self.report.was_clean);
+        self.recovered = (!self.report.was_clean).then(|| Arc::clone(&overlay));
         let log = parts.log.reader();
         let (_, findings) = Archive::load(&overlay, &config.root, log, &parts.queues)?;
         self.report

@@ -29,7 +29,7 @@ fn long_config(root: &Path) -> StoreConfig {
 fn misleading(store: &MessageStore, bytes: usize) -> Vec<u8> {
     let body_at = store.max_physical_offset() + BODY_AT;
     let mut body = vec![b'x'; bytes];
-    for (index, image) in body.chunks_exact_mut(64).enumerate() {
+    for (index, image) in body.as_chunks_mut::<64>().0.iter_mut().enumerate() {
         image[..8].copy_from_slice(&[0, 0, 0, 100, 0xDA, 0xA3, 0x20, 0xA7]);
         image[28..36].copy_from_slice(&(body_at + index as i64 * 64).to_be_bytes());
     }

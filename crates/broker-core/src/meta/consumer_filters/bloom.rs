@@ -40,13 +40,13 @@ fn murmur3(bytes: &[u8]) -> u64 {
         (both as u64, (both >> 64) as u64)
     };
     let (mut h1, mut h2) = (0_u64, 0_u64);
-    let mut blocks = bytes.chunks_exact(16);
-    for block in &mut blocks {
+    let (blocks, rest) = bytes.as_chunks::<16>();
+    for block in blocks {
         let (k1, k2) = halves(block);
         h1 = (h1 ^ first(k1)).rotate_left(27).wrapping_add(h2).wrapping_mul(5).wrapping_add(0x52dc_e729);
         h2 = (h2 ^ second(k2)).rotate_left(31).wrapping_add(h1).wrapping_mul(5).wrapping_add(0x3849_5ab5);
     }
-    let (k1, k2) = halves(blocks.remainder());
+    let (k1, k2) = halves(rest);
     let length = bytes.len() as u64;
     h1 ^= first(k1) ^ length;
     h2 ^= second(k2) ^ length;

@@ -39,7 +39,7 @@ impl ConnectionUsers {
         let account = core.meta.quotas.user(user.name());
         let max = account.meter(Limit::MaxConnections).limit().unwrap_or(u64::MAX);
         let count = |open: u64| (open < max).then_some(open + 1);
-        if account.connections.fetch_update(Ordering::AcqRel, Ordering::Acquire, count).is_err() {
+        if account.connections.try_update(Ordering::AcqRel, Ordering::Acquire, count).is_err() {
             return if is_exempt() { Ok(None) } else { Err(refuse(core, &account, Limit::MaxConnections)) };
         }
         self.counted.push(account);

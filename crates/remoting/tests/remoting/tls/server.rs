@@ -111,6 +111,7 @@ pub struct TlsServer {
 impl TlsServer {
     pub fn start(settings: ServerSettings) -> Self {
         let (chain, key) = (settings.make)(settings.from, settings.to);
+        #[expect(deprecated, reason = "the product has only this provider")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
         let builder = builder.with_protocol_versions(&settings.versions).unwrap();
