@@ -10,6 +10,8 @@ const { metafile, outputFiles } = await build({
   bundle: true,
   minify: true,
   target: 'es2022',
+  // It would read tsconfig.json, and warn that it does not know the target there.
+  tsconfigRaw: { compilerOptions: { strict: true } },
   jsx: 'automatic',
   jsxImportSource: 'preact',
   legalComments: 'none',

@@ -20,7 +20,7 @@ export async function explore(
   let first: Outcome | undefined
   let shrunk: Outcome | undefined
   let deadline = Infinity
-  const property = fc.asyncProperty(new Scenarios(source.mode, mix), async scenario => {
+  const property = fc.property(new Scenarios(source.mode, mix), async scenario => {
     if (performance.now() >= deadline) return true
     const outcome = await run(scenario, first ? SHRINKING_PATIENCE_MS : PATIENCE_MS)
     if (first === undefined) {
@@ -32,7 +32,9 @@ export async function explore(
     shrunk = outcome
     return false
   })
-  await fc.check(property, {
+  await fc.assert(property, {
+    // The outcome has the failure, so fast-check need not throw it.
+    noDefaultPlugins: true,
     numRuns: 1,
     ...('seed' in source ? { seed: source.seed } : { examples: [[source]] })
   })

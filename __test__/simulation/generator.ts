@@ -108,9 +108,9 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
     return true
   }
 
-  shrink(scenario: Scenario, cursor: Cursor | undefined): fc.Stream<fc.Value<Scenario>> {
+  shrink(scenario: Scenario, cursor: Cursor | undefined): IteratorObject<fc.Value<Scenario>> {
     const { length } = scenario.steps
-    return fc.stream(smaller(scenario, cursor ?? { size: length >> 1, end: length }))
+    return smaller(scenario, cursor ?? { size: length >> 1, end: length })
   }
 }
 

@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import * as fc from 'fast-check'
 import { Heap } from '../../ts/heap.js'
 
-it('a heap gives its items in order, however pushes and shifts alternate', () => {
+it('a heap gives its items in order, however pushes and shifts alternate', async () => {
   const property = fc.property(fc.array(fc.option(fc.nat(20), { freq: 3 }), { size: 'large' }), steps => {
     const [heap, sorted] = [new Heap<number>((a, b) => a < b), [] as number[]]
     for (const step of steps) {
@@ -16,5 +16,5 @@ it('a heap gives its items in order, however pushes and shifts alternate', () =>
       assert.equal(heap.first, sorted[0])
     }
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })

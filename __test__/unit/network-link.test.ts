@@ -10,7 +10,9 @@ import { until } from '../support/until.js'
 
 async function setUp(t: TestContext, shape: LinkShape) {
   const chunks: Buffer[] = []
-  const server = createServer(socket => socket.on('data', chunk => chunks.push(chunk)).on('error', () => undefined))
+  const server = createServer(socket =>
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', () => undefined)
+  )
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const proxy = await new TcpProxy().listen()
   proxy.target = (server.address() as AddressInfo).port

@@ -89,7 +89,8 @@ export class Load implements AsyncDisposable {
     bodyBytes: number,
     keys: string[] = []
   ): Promise<Load> {
-    return Load[client](nameServer, topic, bodyBytes, keys)
+    const starts = { ours: Load.ours, apache: Load.apache, nodejs: Load.nodejs }
+    return starts[client](nameServer, topic, bodyBytes, keys)
   }
 
   /** Our client: load-client.ts. */

@@ -9,7 +9,7 @@ const consumers = new Set<Socket>()
 createServer({ noDelay: true }, socket => {
   consumers.add(socket)
   socket.on('close', () => consumers.delete(socket)).on('error', () => socket.destroy())
-  socket.on('data', bytes => {
+  socket.on('data', (bytes: Buffer) => {
     consumers.delete(socket)
     writeSync(file, bytes)
     for (const consumer of consumers) consumer.write(bytes)

@@ -493,6 +493,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 }
 
 // Declared in an interface, which lets a subclass have a field or an accessor of this name.
+// oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- `definePaused()` implements it
 export interface PushConsumer {
   /** Whether `pause()` was called, and `resume()` has not been since. */
   readonly paused: boolean

@@ -10,7 +10,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader
 } from '@opentelemetry/sdk-metrics'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { TracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace'
 import { type MessageExt, Producer, PushConsumer, startServer } from '../../../ts/index.js'
 import { instrument } from '../../../ts/telemetry/opentelemetry.js'
 import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
@@ -21,7 +21,7 @@ it('a consumer gets the context of the span that sent the message, alone and in 
   propagation.setGlobalPropagator(new W3CTraceContextPropagator())
   t.after(() => propagation.disable())
   const exporter = new InMemorySpanExporter()
-  const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
   const instrumentation = instrument({ tracerProvider })
   t.after(() => instrumentation.disable())
 
@@ -58,7 +58,7 @@ it('a listener runs within a span that is linked to the one that sent the messag
   propagation.setGlobalPropagator(new W3CTraceContextPropagator())
   t.after(() => (context.disable(), propagation.disable()))
   const exporter = new InMemorySpanExporter()
-  const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
   const metricExporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
   const reader = new PeriodicExportingMetricReader({ exporter: metricExporter, exportIntervalMillis: 3_600_000 })
   const meterProvider = new MeterProvider({ readers: [reader] })
@@ -113,7 +113,7 @@ for (const processSpanAsChild of [false, true]) {
     propagation.setGlobalPropagator(new W3CTraceContextPropagator())
     t.after(() => propagation.disable())
     const exporter = new InMemorySpanExporter()
-    const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+    const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
     t.after(instrument({ tracerProvider, processSpanAsChild }).disable)
     await using server = await startServer()
     await using producer = await startProducer(server)

@@ -18,7 +18,7 @@ it('requests are told with the code of their answer or what came instead, connec
     asyncEnd: ({ responseCode }: RequestEvent) => void said.push(`asyncEnd ${responseCode}`),
     error: ({ error }: RequestEvent) => void said.push(`error ${(error as Error).name}`)
   }
-  const requests = tracingChannel<unknown, RequestEvent>('rocketmq-native:request')
+  const requests = tracingChannel<RequestEvent>('rocketmq-native:request')
   requests.subscribe(handlers)
   t.after(() => requests.unsubscribe(handlers))
   const closed: unknown[] = []

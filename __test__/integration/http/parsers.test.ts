@@ -113,7 +113,7 @@ for (const { method, path, parameters } of ROUTES) {
     const pair = fc.tuple(name, fc.oneof({ weight: 9, arbitrary: encoded }, fc.constantFrom('%', '%ff', '')))
     const query = fc.oneof(fc.constant([]), fc.array(pair, { maxLength: 2 }))
     const headers = fc.oneof({ weight: 3, arbitrary: fc.constant({}) }, HEADERS)
-    const property = fc.asyncProperty(query, BODY, headers, async (pairs, body, given) => {
+    const property = fc.property(query, BODY, headers, async (pairs, body, given) => {
       const all = 'waitMs' in parameters ? [['waitMs', '0'], ...pairs] : pairs
       const written = all.map(each => each.join('=')).join('&')
       const { status, detail } = await ask(method, path, written, method === 'POST' ? body : undefined, given)

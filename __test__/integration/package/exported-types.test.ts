@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { it } from 'node:test'
-import type { Node } from 'typescript/unstable/ast' with { 'resolution-mode': 'import' }
-import type { Symbol as Declared } from 'typescript/unstable/sync' with { 'resolution-mode': 'import' }
+import type { Node } from 'typescript/ast' with { 'resolution-mode': 'import' }
+import type { Symbol as Declared } from 'typescript/sync' with { 'resolution-mode': 'import' }
 import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
 
@@ -24,14 +24,14 @@ const hasModifier = (node: Node, kind: number): boolean =>
   (node as { modifiers?: readonly Node[] }).modifiers?.some(modifier => modifier.kind === kind) === true
 
 it('every type in a public signature is exported by an entry point', async t => {
-  const { API, SymbolFlags } = await import('typescript/unstable/sync')
-  const ast = await import('typescript/unstable/ast')
+  const { API, SymbolFlags } = await import('typescript/sync')
+  const ast = await import('typescript/ast')
   using directory = new TemporaryDirectory()
   const config = join(directory.path, 'tsconfig.json')
   writeFileSync(config, JSON.stringify({ compilerOptions: { module: 'NodeNext' }, files: entryPoints() }))
   const api = new API({ cwd: directory.path })
   t.after(() => api.close())
-  const { program, checker } = api.updateSnapshot({ openProjects: [config] }).getProjects()[0]!
+  const { program, checker } = api.createSnapshot({ openProjects: [config] }).getProjects()[0]!
 
   const resolved = (symbol: Declared): Declared =>
     symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol

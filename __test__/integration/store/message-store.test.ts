@@ -238,12 +238,7 @@ describe('MessageStore', () => {
     const read = () => store.get({ topic: 'T', offset: 0 }).messages
     const messages = read()
     const { body } = messages[0]!
-    try {
-      structuredClone(body, { transfer: [body.buffer as ArrayBuffer] })
-    } catch (error) {
-      // Node.js 20 copies instead.
-      assert.equal((error as Error).name, 'DataCloneError')
-    }
+    assert.throws(() => structuredClone(body, { transfer: [body.buffer as ArrayBuffer] }), { name: 'DataCloneError' })
     assert.deepEqual(
       [...messages, ...read()].map(each => each.body.toString()),
       ['first', 'second', 'first', 'second']
@@ -256,7 +251,10 @@ describe('MessageStore', () => {
     store.append({ topic: 'T', body: 'first' })
     const body = () => store.get({ topic: 'T', offset: 0 }).messages[0]!.body
     // Some versions of Node.js refuse the chunk instead.
-    const stream = new ReadableStream({ type: 'bytes', pull: controller => controller.enqueue(body()) })
+    const stream = new ReadableStream({
+      type: 'bytes',
+      pull: controller => controller.enqueue(body() as Buffer<ArrayBuffer>)
+    })
     await Promise.allSettled([stream.getReader().read()])
     assert.equal(body().toString(), 'first')
   })

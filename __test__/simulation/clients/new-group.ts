@@ -64,7 +64,10 @@ export class NewGroup {
       const missing = wanted.find(body => !this.#got.has(body))
       return missing === undefined ? '' : `the new group lacks "${missing}"`
     })
-    await wait.during('a shutdown', Promise.all([this.#producer.shutdown(), (await this.#consumer!).shutdown()]))
+    await wait.during(
+      'a shutdown',
+      Promise.all([this.#producer.shutdown(), this.#consumer!.then(consumer => consumer.shutdown())])
+    )
   }
 
   async #send(kind: string, brokers: readonly string[]): Promise<void> {

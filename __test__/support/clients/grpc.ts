@@ -125,7 +125,7 @@ export class GrpcClient implements Disposable {
     // The stream fails when the test ends.
     call.on('error', () => undefined).write({ settings })
     const commands = on(call, 'data')
-    return async () => (await commands.next()).value[0]
+    return async () => (await commands.next()).value![0]
   }
 
   [Symbol.dispose](): void {

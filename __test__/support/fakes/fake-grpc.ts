@@ -64,7 +64,9 @@ export class FakeGrpc {
   static async start(): Promise<FakeGrpc> {
     const fake = new FakeGrpc()
     fake.#server.on('session', session => fake.#sessions.add(session))
-    fake.#server.on('stream', (stream, headers) => fake.#serve(stream, headers[':path']!.split('/').at(-1)!))
+    fake.#server.on('stream', (stream, headers) =>
+      fake.#serve(stream as ServerHttp2Stream, headers[':path']!.split('/').at(-1)!)
+    )
     await once(fake.#server.listen(0, '127.0.0.1'), 'listening')
     return fake
   }

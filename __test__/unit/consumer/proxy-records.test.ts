@@ -57,7 +57,7 @@ describe('a message from a proxy', () => {
 })
 
 describe('the encoding of gRPC messages', () => {
-  it('is read by a library', () => {
+  it('is read by a library', async () => {
     const type = root.lookupType('SystemProperties')
     const check = (tag: string, queueOffset: number): void => {
       const bytes = encode([
@@ -68,13 +68,13 @@ describe('the encoding of gRPC messages', () => {
       const decoded = type.toObject(type.decode(bytes), { longs: Number })
       assert.deepEqual(decoded, { tag, queueOffset, deadLetterQueue: { topic: tag } })
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1, maxLength: 200 }), fc.maxSafeNat(), check),
       SEEDED
     )
   })
 
-  it('fails for arbitrary bytes only with a ProtocolError', () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), assertRefused), SEEDED)
+  it('fails for arbitrary bytes only with a ProtocolError', async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), assertRefused), SEEDED)
   })
 })

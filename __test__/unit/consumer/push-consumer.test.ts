@@ -72,6 +72,8 @@ function found(offsets: number[]): Partial<PulledBatch> {
   return { code: 0, records: recordsIn(recordsAt(offsets)), nextBeginOffset: next, maxOffset: next }
 }
 
+const unexpected = (_fields: object, message: string): never => assert.fail(message)
+
 describe('the life of a push consumer', () => {
   it('joins, takes its queues, and leaves with its offsets stored', async t => {
     const fixture = setUp(t)
@@ -124,9 +126,9 @@ describe('the life of a push consumer', () => {
   it('warns its logger, or else the process, of an expression that is hardly one of tags', async () => {
     const warnings: unknown[] = []
     const logger = {
-      debug: assert.fail,
-      info: assert.fail,
-      error: assert.fail,
+      debug: unexpected,
+      info: unexpected,
+      error: unexpected,
       warn: (f: object) => void warnings.push(f)
     }
     new PushConsumer({ ...OPTIONS, logger }).subscribe('T', 'a,b')

@@ -188,7 +188,7 @@ describe('sends under compression, lost connections and failovers', () => {
       t.mock.method(binding, 'compressAsync', (_type: string, _level: number, bodies: Buffer[]) => {
         return new Promise(resolve => compressions.push(() => resolve(bodies.map(() => COMPRESSED))))
       })
-      const property = fc.asyncProperty(steps, plan => play(t, compressions, broker, plan))
+      const property = fc.property(steps, plan => play(t, compressions, broker, plan))
       await fc.assert(property, { seed: 78, numRuns: Number(process.env['ORDER_RUNS'] ?? 150), endOnFailure: true })
     })
   }

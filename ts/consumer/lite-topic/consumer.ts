@@ -236,6 +236,7 @@ export class LiteTopicConsumer<
 }
 
 // Declared in an interface, which lets a subclass have a field or an accessor of this name.
+// oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- `definePaused()` implements it
 export interface LiteTopicConsumer {
   /** Whether `pause()` was called, and `resume()` has not been since. */
   readonly paused: boolean

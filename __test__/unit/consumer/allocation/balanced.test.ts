@@ -16,7 +16,7 @@ function movesBetween(before: Map<string, MessageQueue[]>, after: Map<string, Me
   return [...after].flatMap(([id, share]) => share.filter(mq => before.get(id)?.includes(mq) !== true)).length
 }
 
-it('gives each queue to one member, and all members the same number, give or take one', () => {
+it('gives each queue to one member, and all members the same number, give or take one', async () => {
   const sizes = fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 6 })
   const property = fc.property(sizes, fc.integer({ min: 1, max: 12 }), (counts, memberCount) => {
     const queues = counts.flatMap((count, topic) => queuesOf(`T${topic}`, count))
@@ -25,7 +25,7 @@ it('gives each queue to one member, and all members the same number, give or tak
     const lengths = shares.map(({ length }) => length)
     assert.ok(Math.max(...lengths) - Math.min(...lengths) <= 1, `the shares are ${lengths}`)
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 it('moves at most a tenth of 400 queues when one of 200 members is replaced', () => {
