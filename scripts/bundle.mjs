@@ -69,11 +69,6 @@ const EXPORTED_NAME = /(?<=\bexports\.)\w+(?= =)|(?<=\bObject\.defineProperty\(e
 
 /** dist/load.js, which runs each module once, for all entry points and bundles. */
 const LOADER = `'use strict'
-// \`using\` needs these symbols, which Node.js 20.3 and the contexts of Jest 29 lack. The values are those of Node.js 20.4.
-for (const name of ['dispose', 'asyncDispose']) {
-  if (Symbol[name] === undefined) Reflect.defineProperty(Symbol, name, { value: Symbol.for('nodejs.' + name) })
-}
-
 const loaded = new Map()
 
 module.exports = function load(bundle, id) {

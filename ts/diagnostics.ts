@@ -143,7 +143,7 @@ export class Tracing<Event extends Ended> {
   readonly #error: Channel
 
   constructor(name: string) {
-    // Kept separately: checking each is cheaper than `TracingChannel#hasSubscribers`, which Node.js 20.3 does not have.
+    // Kept separately: checking each is cheaper than `TracingChannel#hasSubscribers`.
     const { start, end, asyncStart, asyncEnd, error } = tracingChannel(name)
     this.#start = start
     this.#end = end

@@ -6,8 +6,8 @@ import { renameFile } from './rename.js'
 /** Makes the creation, renaming and removal of a directory's entries durable. Windows neither needs nor allows that. */
 export async function syncDirectory(path: string): Promise<void> {
   if (process.platform === 'win32') return
-  await using directory = await openFile(path, 'r')
-  await directory.handle.sync()
+  await using directory = await open(path, 'r')
+  await directory.sync()
 }
 
 /** Durably creates a directory and its parents, for their owner only. */
@@ -24,9 +24,9 @@ export async function writePrivateFile(
   flags: 'w' | 'a' = 'w'
 ): Promise<void> {
   await makePrivateDirectory(dirname(path))
-  await using file = await openFile(path, flags)
-  for (const part of typeof content === 'string' ? [content] : content) await file.handle.writeFile(part)
-  await file.handle.sync()
+  await using file = await open(path, flags, 0o600)
+  for (const part of typeof content === 'string' ? [content] : content) await file.writeFile(part)
+  await file.sync()
   await syncDirectory(dirname(path))
 }
 
@@ -42,13 +42,4 @@ export async function replaceFile(path: string, content: string): Promise<void> 
   }
   await renameFile(temporary, path)
   await syncDirectory(dirname(path))
-}
-
-/** Before Node.js 20.4 a `FileHandle` is not disposable. */
-export async function openFile(
-  path: string,
-  flags: string
-): Promise<AsyncDisposable & { readonly handle: Awaited<ReturnType<typeof open>> }> {
-  const handle = await open(path, flags, 0o600)
-  return { handle, [Symbol.asyncDispose]: () => handle.close() }
 }

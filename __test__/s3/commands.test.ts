@@ -180,7 +180,7 @@ describe('a backup on S3', { concurrency: 2 }, () => {
         symlinkSync(join(repositoryRoot(), 'node_modules', name), join(copy, 'node_modules', name))
       const list = (location: string) =>
         spawnCli(['snapshots', location], place.env, { program: join(copy, 'dist/cli/main.js') })
-      await list(place.location).failsWith(/run "npm install @aws-sdk\/client-s3\S*", with --global if/)
+      await list(place.location).failsWith(/run "npm install @aws-sdk\/client-s3", with --global if/)
       assert.equal(await list(at.newPath()).exited(), 0)
     })
   })

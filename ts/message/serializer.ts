@@ -88,12 +88,7 @@ export function bodyBytes(body: MessageBody): Buffer {
  * @throws InvalidArgumentError for such a buffer
  */
 export function checkAttached(buffer: ArrayBufferLike): void {
-  try {
-    // Node 20 has no other way to detect it.
-    Buffer.from(buffer)
-  } catch (error) {
-    throw new InvalidArgumentError('the message body is in an ArrayBuffer that was transferred, and is now detached', {
-      cause: error
-    })
+  if ('detached' in buffer && buffer.detached) {
+    throw new InvalidArgumentError('the message body is in an ArrayBuffer that was transferred, and is now detached')
   }
 }

@@ -1,9 +1,9 @@
 /** After a key is replaced, a new snapshot needs no former one, or the backup says so. */
 import assert from 'node:assert/strict'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { open as openFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { openFile } from '../../../ts/durable-files.js'
 import { VirtualClock } from '../../../ts/index.js'
 import { cli, succeeds } from '../../support/cli.js'
 import { sendTexts } from '../../support/clients/clients.js'
@@ -88,7 +88,7 @@ describe('a backup with a new key', { concurrency: 2 }, () => {
       await source.backUp(at.backup, ...at.key)
       const log = join(source.server.dataDir, 'commitlog', '0'.repeat(20))
       await using file = await openFile(log, 'r+')
-      await file.handle.write('lost', readFileSync(log).indexOf(lost))
+      await file.write('lost', readFileSync(log).indexOf(lost))
       await until('a backup meets the damage', async () => {
         using elsewhere = paths()
         return /damaged at/.test((await source.backUp(elsewhere.backup)).stderr)

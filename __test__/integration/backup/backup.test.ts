@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { open as openFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { listBrokers } from '../../../ts/console/brokers.js'
-import { openFile } from '../../../ts/durable-files.js'
 import { type Admin, VirtualClock, startServer } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
@@ -146,7 +146,7 @@ describe('a backup', { concurrency: 2 }, () => {
     await source.backUp(at.backup)
     const log = join(source.server.dataDir, 'commitlog', '0'.repeat(20))
     await using file = await openFile(log, 'r+')
-    await file.handle.write('lost', readFileSync(log).indexOf('the last one'))
+    await file.write('lost', readFileSync(log).indexOf('the last one'))
     await until(
       'a backup meets the damage',
       async () =>

@@ -1,11 +1,10 @@
 /** The built package in processes that lack something, or that have replaced it before the import. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { after, describe, it } from 'node:test'
+import { after, it } from 'node:test'
 import { promisify } from 'node:util'
-import { startServer } from '../../../ts/index.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
 
@@ -39,34 +38,6 @@ async function node(preload: string, ...args: string[]): Promise<string> {
   const options = { cwd: directory.path, env: { ...process.env, HOME: directory.path }, timeout: 60_000 }
   return (await promisify(execFile)(process.execPath, ['--require', file, ...args], options)).stdout
 }
-
-describe('without Symbol.dispose and Symbol.asyncDispose, as on Node.js 20.3 and under Jest 29', () => {
-  const OLD_SYMBOL = `
-    const real = Symbol
-    globalThis.Symbol = text => real(text)
-    for (const key of Reflect.ownKeys(real)) if (!/ispose$|^length$|^name$/.test(key)) Symbol[key] = real[key]`
-
-  it('every entry point defines them as later versions do', async () => {
-    const { exports } = JSON.parse(readFileSync(join(repositoryRoot(), 'package.json'), 'utf8'))
-    for (const entry of Object.values<{ require?: { default: string } }>(exports)) {
-      if (entry.require === undefined) continue
-      const path = JSON.stringify(join(repositoryRoot(), entry.require.default))
-      const printed = await node(
-        OLD_SYMBOL,
-        '-p',
-        `require(${path}), [Symbol.dispose, Symbol.asyncDispose].map(Symbol.keyFor).join()`
-      )
-      assert.equal(printed, 'nodejs.dispose,nodejs.asyncDispose\n', path)
-    }
-  })
-
-  it('the commands work', async () => {
-    await using server = await startServer()
-    const main = join(repositoryRoot(), 'dist/cli/main.js')
-    await node(OLD_SYMBOL, main, 'send', '-t', 'Orders', 'paid', '-n', server.nameServerAddress)
-    assert.match(await node(OLD_SYMBOL, main, 'topics', 'ls', '-n', server.nameServerAddress), /Orders/)
-  })
-})
 
 it('runs without a home directory, and keeps the offsets of a broadcast in the working directory', async () => {
   const homeless = `const os = require('node:os'); os.homedir = os.userInfo = () => { throw new Error('ENOENT') }`

@@ -33,7 +33,6 @@ for (const name of Object.keys(process.env))
   if (/^(?:AWS_|ROCKETMQ_S3_|https?_proxy)/i.test(name)) delete process.env[name]
 Object.assign(process.env, {
   AWS_EC2_METADATA_DISABLED: 'true',
-  AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
   AWS_CONFIG_FILE: join(__dirname, 'absent'),
   AWS_SHARED_CREDENTIALS_FILE: join(__dirname, 'absent')
 })
@@ -41,8 +40,6 @@ Object.assign(process.env, {
 /** The variables that point a command at a server. */
 export function envOf(endpoint: string, keys = WRITER): Record<string, string | undefined> {
   return {
-    // A command has to silence that warning by itself.
-    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: undefined,
     AWS_ENDPOINT_URL_S3: endpoint,
     AWS_ACCESS_KEY_ID: keys.accessKeyId,
     AWS_SECRET_ACCESS_KEY: keys.secretAccessKey

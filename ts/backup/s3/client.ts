@@ -6,8 +6,6 @@ import type { Connections } from '../../proxies/connections.js'
 export type Sdk = typeof S3
 
 const PACKAGE = '@aws-sdk/client-s3'
-/** Releases from 2027 on need Node.js 22. */
-const VERSION_FOR_NODE_20 = '3.1199'
 /** Servers without regions expect this one, and the others answer with the right one. */
 const DEFAULT_REGION = 'us-east-1'
 /** AWS, Alibaba's OSS, Tencent's COS, Huawei's OBS and Volcengine's TOS, which want the bucket in the host name. */
@@ -22,15 +20,12 @@ export interface Settings {
 }
 
 export async function loadSdk(): Promise<Sdk> {
-  // It would announce on every run that later releases drop Node.js 20.
-  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
   try {
     return await import('@aws-sdk/client-s3')
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw cause
-    const wanted = Number.parseInt(process.versions.node) < 22 ? `${PACKAGE}@${VERSION_FOR_NODE_20}` : PACKAGE
     throw new Error(
-      `s3:// needs the package ${PACKAGE}: run "npm install ${wanted}", with --global if rocketmq-native is installed globally`,
+      `s3:// needs the package ${PACKAGE}: run "npm install ${PACKAGE}", with --global if rocketmq-native is installed globally`,
       { cause }
     )
   }
