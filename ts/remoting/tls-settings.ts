@@ -1,5 +1,5 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
-import * as nodeTls from 'node:tls'
+import { getCACertificates } from 'node:tls'
 import { inspect } from 'node:util'
 import { ConfigError, quoted, toError } from '../errors.js'
 import type { NativeTls } from '../native.js'
@@ -109,7 +109,7 @@ export function parseTls(key: string, given: boolean | TlsOptions): TlsSettings 
 export function nativeTlsOf(input: TlsInput): NativeTls {
   const { ca, own, servername } = input
   const identity = own && ownCertificate(own.cert, own.key, input.passphrase)
-  const authorities = ca === undefined ? defaultAuthorities() : ca.flatMap(certificates)
+  const authorities = ca === undefined ? getCACertificates('default') : ca.flatMap(certificates)
   return {
     authorities: authorities.join('\n'),
     lenient: ca === undefined,
@@ -130,21 +130,6 @@ function sourcesOf({ ca, own, ...others }: TlsInput): string {
 
 function formOf({ privateKey, ...rest }: NativeTls): string {
   return JSON.stringify([rest, privateKey?.toString('base64')])
-}
-
-/**
- * The CAs that Node.js trusts. Before 22.15 it does not expose them, so its bundled list and NODE_EXTRA_CA_CERTS are
- * combined here.
- */
-function defaultAuthorities(): readonly string[] {
-  const { getCACertificates } = nodeTls as { getCACertificates?: (type: 'default') => readonly string[] }
-  if (getCACertificates !== undefined) return getCACertificates('default')
-  const extra = process.env['NODE_EXTRA_CA_CERTS']
-  const extraCertificates =
-    extra === undefined || extra === ''
-      ? []
-      : certificates(readPem('the environment variable NODE_EXTRA_CA_CERTS', extra))
-  return [...nodeTls.rootCertificates, ...extraCertificates]
 }
 
 function readOwn(cert: PemSource | undefined, key: PemSource | undefined): TlsInput['own'] {

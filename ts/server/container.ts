@@ -2,6 +2,6 @@ import { limitMemory } from '../native.js'
 
 /** Tells the addon the memory limit of the process's control group. The addon detects the CPU limit by itself. */
 export function sizeByContainer(): void {
-  // Without a limit, versions of Node.js return undefined, 0, or 2 to the power of 63 or 64.
+  // Without a limit, Node.js returns 0, or 2 to the power of 63 or 64.
   limitMemory(Math.min(process.constrainedMemory() || Infinity, Number.MAX_SAFE_INTEGER))
 }
