@@ -2,7 +2,6 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { repositoryRoot } from '../__test__/support/repository.js'
 
@@ -25,14 +24,6 @@ async function programAt(command: string): Promise<Program> {
 /** Why an installation failed, on one line. */
 export function reasonOf(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).trim().replaceAll(/\s+/g, ' ').slice(0, 400)
-}
-
-/** A Node.js of at least this major version: the one that is running, or else conda-forge's. */
-export async function nodeOfAtLeast(major: number): Promise<Program> {
-  if (Number.parseInt(process.versions.node) >= major) return programAt(process.execPath)
-  const runtimes = pathToFileURL(join(repositoryRoot(), '__test__', 'platforms', 'runtimes.mjs'))
-  const { nodeVersion } = (await import(runtimes.href)) as { nodeVersion(major: number): { command: [string] } }
-  return programAt(nodeVersion(major).command[0])
 }
 
 /**

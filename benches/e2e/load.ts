@@ -138,15 +138,15 @@ export class Load implements AsyncDisposable {
   }
 
   /** NATS's client: node-clients/nats-load-client.ts. It has only `prepare` and `saturate`. */
-  static nats(node: string, packageDirectory: string, server: string): Load {
+  static nats(packageDirectory: string, server: string): Load {
     const program = join(__dirname, 'node-clients', 'nats-load-client.js')
-    return new Load(new LineProcess("NATS's load client", node, [program, packageDirectory, server]))
+    return new Load(new LineProcess("NATS's load client", process.execPath, [program, packageDirectory, server]))
   }
 
   /** Kafka's client: real/kafka-load-client.ts. It has only `prepare` and `saturate`. */
-  static kafka(node: string, packageDirectory: string, broker: string): Load {
+  static kafka(packageDirectory: string, broker: string): Load {
     const program = join(__dirname, 'real', 'kafka-load-client.js')
-    return new Load(new LineProcess("Kafka's load client", node, [program, packageDirectory, broker]))
+    return new Load(new LineProcess("Kafka's load client", process.execPath, [program, packageDirectory, broker]))
   }
 
   /** Kafka's own client: kafka/KafkaLoad.java. @param access the file of the CA, user and password */

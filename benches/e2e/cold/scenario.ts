@@ -98,7 +98,7 @@ async function installKafkaSystem(run: Run): Promise<(owned: AsyncDisposable[]) 
     const clientArguments = [join(__dirname, 'kafka-client.js'), client.directory, server.address]
     return {
       pid: server.pids[0]!,
-      startClient: () => new LineProcess('the client of Kafka', client.node, clientArguments),
+      startClient: () => new LineProcess('the client of Kafka', process.execPath, clientArguments),
       evict: async () => dropFromCache(server.logDirectory, '.log')
     }
   }

@@ -49,11 +49,11 @@ async function warmUp(run: Run, title: string, system: Started): Promise<void> {
   await run.warmUp(title, async () => (await receiveOnce(run, system, 'json'))![RATE]!)
 }
 
-function systemOf(run: Run, title: string, { start, ways, needsWarmUp }: Installed, node: string): System<Started> {
+function systemOf(run: Run, title: string, { start, ways, needsWarmUp }: Installed): System<Started> {
   return {
     title,
     async start(owned) {
-      const started = { ...(await start(run.options.count('backlog'), owned, node)), ways }
+      const started = { ...(await start(run.options.count('backlog'), owned)), ways }
       if (needsWarmUp) await warmUp(run, title, started)
       return started
     },
@@ -70,11 +70,7 @@ async function compare(run: Run): Promise<void> {
     run.note(`${TITLES[name]}: ${installed.versions}.`)
     chosen.set(TITLES[name], installed)
   }
-  // Versions of V8 differ in the speed of `JSON.parse`, so ours runs on the one that the rivals need.
-  const running = { command: process.execPath, version: process.version }
-  const node = [...chosen.values()].find(installed => installed.node !== undefined)?.node ?? running
-  run.note(`All consumers for Node.js run on ${node.version}.`)
-  const systems = [...chosen].map(([title, installed]) => systemOf(run, title, installed, node.command))
+  const systems = [...chosen].map(([title, installed]) => systemOf(run, title, installed))
   const measurements = Object.entries(WAYS).map(([way, name]) => ({
     name,
     measure: (system: Started) => receiveOnce(run, system, way as Way)

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
 import { LineProcess } from '../../../__test__/support/line-process.js'
 import { installPackages } from '../../install-packages.js'
-import { type Program, natsServer, nodeOfAtLeast } from '../../install-programs.js'
+import { natsServer } from '../../install-programs.js'
 import { startJetStreamServer } from '../../workloads/systems.js'
 import { Load } from '../load.js'
 import { NATS_CLIENT } from '../node-clients/systems.js'
@@ -36,10 +36,8 @@ export interface Installed {
   /** Whether its server or its client is a JVM. */
   readonly needsWarmUp: boolean
   readonly ways: readonly Way[]
-  /** The Node.js that its client needs, which may be newer than the one that is running. */
-  readonly node?: Program
-  /** Adds all that must be stopped to `owned`. @param node the command that runs every consumer for Node.js */
-  start(backlog: number, owned: AsyncDisposable[], node: string): Promise<Filled>
+  /** Adds all that must be stopped to `owned`. */
+  start(backlog: number, owned: AsyncDisposable[]): Promise<Filled>
 }
 
 const FILL_ROW: Row = { name: 'the backlog', shape: 'ordered', kafkaCall: 512, natsBatch: 256 }
@@ -67,9 +65,9 @@ async function fillBroker(server: BenchServer, backlog: number, owned: AsyncDisp
 }
 
 /** In Node.js each measurement gets a new process: tracing is global, and V8 optimizes for what it has seen. */
-function withNodeConsumer(serverPids: readonly number[], node: string, program: string, args: string[]): Filled {
+function withNodeConsumer(serverPids: readonly number[], program: string, args: string[]): Filled {
   async function receive(request: ReceiveRequest): Promise<Received> {
-    await using consumer = new LineProcess(program, node, [join(__dirname, program), ...args])
+    await using consumer = new LineProcess(program, process.execPath, [join(__dirname, program), ...args])
     return await consumer.ask('receive', request)
   }
   return { serverPids, pausedPids: serverPids, receive }
@@ -90,35 +88,35 @@ export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
     versions: `the broker on ${NODE}`,
     needsWarmUp: false,
     ways: Object.keys(WAYS) as Way[],
-    async start(backlog, owned, node) {
+    async start(backlog, owned) {
       const server = await startNative()
       const nameServer = await fillBroker(server, backlog, owned)
-      return withNodeConsumer(server.pids, node, 'our-consumer.js', [nameServer])
+      return withNodeConsumer(server.pids, 'our-consumer.js', [nameServer])
     }
   }),
 
   async kafka() {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
-    const start: Installed['start'] = async (backlog, owned, node) => {
+    const start: Installed['start'] = async (backlog, owned) => {
       const server = await startKafka(classPath)
       owned.push(server)
-      await fill(Load.kafka(client.node, client.directory, server.address), backlog)
-      return withNodeConsumer(server.pids, node, 'kafka-consumer.js', [client.directory, server.address])
+      await fill(Load.kafka(client.directory, server.address), backlog)
+      return withNodeConsumer(server.pids, 'kafka-consumer.js', [client.directory, server.address])
     }
     const versions = `${version}, ${client.version}`
-    return { versions, node: await nodeOfAtLeast(22), needsWarmUp: true, ways: RIVALS_WAYS, start }
+    return { versions, needsWarmUp: true, ways: RIVALS_WAYS, start }
   },
 
   async nats() {
-    const [program, node, directory] = [await natsServer(), await nodeOfAtLeast(22), await installPackages(NATS_CLIENT)]
-    const start: Installed['start'] = async (backlog, owned, command) => {
+    const [program, directory] = [await natsServer(), await installPackages(NATS_CLIENT)]
+    const start: Installed['start'] = async (backlog, owned) => {
       const server = await startJetStreamServer(program)
       owned.push(server)
-      await fill(Load.nats(node.command, directory, server.address), backlog)
-      return withNodeConsumer(server.pids, command, 'nats-consumer.js', [directory, server.address])
+      await fill(Load.nats(directory, server.address), backlog)
+      return withNodeConsumer(server.pids, 'nats-consumer.js', [directory, server.address])
     }
-    const versions = `${program.version}, ${NATS_CLIENT[0]} on Node.js ${node.version}`
-    return { versions, node, needsWarmUp: false, ways: RIVALS_WAYS, start }
+    const versions = `${program.version}, ${NATS_CLIENT[0]} on ${NODE}`
+    return { versions, needsWarmUp: false, ways: RIVALS_WAYS, start }
   },
 
   async apache() {

@@ -3,7 +3,7 @@ import { ApacheProxy } from '../../../__test__/interop/helpers/apache-proxy.js'
 import { peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
 import { freePort } from '../../../__test__/support/ports.js'
 import { installPackages } from '../../install-packages.js'
-import { natsServer, nodeOfAtLeast } from '../../install-programs.js'
+import { natsServer } from '../../install-programs.js'
 import { startJetStreamServer } from '../../workloads/systems.js'
 import { NODEJS_CLIENT, nodejsClient } from '../nodejs-client.js'
 import { Load } from '../load.js'
@@ -66,16 +66,16 @@ export async function installRdkafka(): Promise<Installed> {
 }
 
 export async function installJetStream(): Promise<Installed> {
-  const [program, node, directory] = [await natsServer(), await nodeOfAtLeast(22), await installPackages(NATS_CLIENT)]
+  const [program, directory] = [await natsServer(), await installPackages(NATS_CLIENT)]
   async function start(): Promise<Server> {
     const server = await startJetStreamServer(program)
     return {
       pids: server.pids,
       pausedPids: server.pids,
-      withLoad: eachInNew(() => Load.nats(node.command, directory, server.address)),
+      withLoad: eachInNew(() => Load.nats(directory, server.address)),
       [Symbol.asyncDispose]: server[Symbol.asyncDispose]
     }
   }
-  const versions = `${program.version}, ${NATS_CLIENT[0]} on Node.js ${node.version}`
+  const versions = `${program.version}, ${NATS_CLIENT[0]} on ${NODE}`
   return { versions, kind: 'native', has: everyRow, start }
 }

@@ -11,7 +11,6 @@ import { repositoryRoot } from '../../../__test__/support/repository.js'
 import { type BrokerProperties, writeProperties } from '../../../__test__/support/servers/server-process.js'
 import { until } from '../../../__test__/support/until.js'
 import { installPackages } from '../../install-packages.js'
-import { nodeOfAtLeast } from '../../install-programs.js'
 import { REAL_TOPIC } from './rows.js'
 
 const CLIENT = '@platformatic/kafka@2.15.0'
@@ -43,9 +42,8 @@ export async function installKafka(): Promise<{ classPath: string; version: stri
 }
 
 /** Installs the client for Node.js into .cache on first use. */
-export async function installNodeClient(): Promise<{ node: string; directory: string; version: string }> {
-  const { command, version } = await nodeOfAtLeast(22)
-  return { node: command, directory: await installPackages([CLIENT]), version: `${CLIENT} on Node.js ${version}` }
+export async function installNodeClient(): Promise<{ directory: string; version: string }> {
+  return { directory: await installPackages([CLIENT]), version: `${CLIENT} on Node.js ${process.version}` }
 }
 
 /** Starts the one of the nodes at `ports` that has `port`, adds it to `owned`, and resolves once it listens. */

@@ -154,7 +154,7 @@ export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
     const start = async () => {
       const server = await startKafka(classPath)
-      const withLoad = eachInNew(() => Load.kafka(client.node, client.directory, server.address))
+      const withLoad = eachInNew(() => Load.kafka(client.directory, server.address))
       return { ...server, pausedPids: server.pids, withLoad }
     }
     return { versions: `${version}, ${client.version}`, kind: 'jvm', has: row => row.kafkaCall !== undefined, start }
