@@ -10,7 +10,7 @@ import { root } from '../install/project.mjs'
 import { install } from './installation.mjs'
 import { inspect } from './macos.mjs'
 import { node, runTests } from './processes.mjs'
-import { glibcOnArm, musl, nodeVersion, oldNode, windows } from './runtimes.mjs'
+import { glibcOnArm, musl, oldNode, windows } from './runtimes.mjs'
 
 const LOGS = join(root, 'build/platforms')
 const OLDEST_NODE = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).engines.node.replace('>=', '')
@@ -123,16 +123,6 @@ const movedDirectory = withInstalled(
   }
 )
 
-/** The test runner of this version lacks too much, so it gets a program and commands. */
-const oldestNode = withInstalled({ 'linux-x64-gnu': () => oldNode(OLDEST_NODE) }, async ([system], logs) => {
-  const data = join(system.project.directory, 'data')
-  for (const number of [0, 1, 2]) await visit(system, data, number, logs)
-  await command(system, ['store', 'verify', data], logs)
-  await command(system, ['store', 'stats', data], logs)
-  await command(system, ['demo', '--messages=1000'], logs)
-  return `the library and commands on Node.js ${OLDEST_NODE}`
-})
-
 const CHECKS = {
   'win32-x64-msvc': tests('win32-x64-msvc', windows, UNDER_WINE),
   'moved-directory': movedDirectory,
@@ -141,9 +131,7 @@ const CHECKS = {
   'linux-arm64-musl': tests('linux-arm64-musl', () => musl('arm64'), EMULATED),
   'darwin-x64': macos('x64'),
   'darwin-arm64': macos('arm64'),
-  'node-oldest': oldestNode,
-  'node-22': tests('linux-x64-gnu', () => nodeVersion(22), INTEGRATION),
-  'node-24': tests('linux-x64-gnu', () => nodeVersion(24), INTEGRATION)
+  'node-oldest': tests('linux-x64-gnu', () => oldNode(OLDEST_NODE), INTEGRATION)
 }
 
 const chosen = positionals.length > 0 ? positionals : Object.keys(CHECKS)
