@@ -19,7 +19,7 @@ need() {
 }
 
 need_build_tools() {
-  need 'Node.js 20 or later' node -e 'process.exit(process.versions.node.split(".")[0] >= 20 ? 0 : 1)'
+  need 'Node.js 26 or later' node -e 'process.exit(process.versions.node.split(".")[0] >= 26 ? 0 : 1)'
   need npm npm --version
   need cargo cargo --version
 }

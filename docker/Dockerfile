@@ -6,9 +6,9 @@
 # Clients get the broker's address from the name server. ADVERTISE is the host name in that address, so pass
 # -e ADVERTISE=mq.example for clients on other machines. Published ports must equal the container's ports,
 # except 8081: gRPC clients (Apache's 5.x SDKs) may reach that by any host and port.
-FROM rust:1-slim-bookworm AS rust
+FROM rust:1.100-slim-trixie AS rust
 
-FROM node:22-bookworm AS build
+FROM node:26-trixie AS build
 COPY --from=rust /usr/local/rustup /usr/local/rustup
 COPY --from=rust /usr/local/cargo /usr/local/cargo
 ENV RUSTUP_HOME=/usr/local/rustup CARGO_HOME=/usr/local/cargo PATH=/usr/local/cargo/bin:$PATH
@@ -20,7 +20,7 @@ RUN npm install --global --prefix /opt/rocketmq-native --ignore-scripts --legacy
 RUN npm install --global --prefix /opt/rocketmq-native --ignore-scripts \
   $(npm ls --parseable --long --depth 0 @aws-sdk/client-s3 age-encryption | cut -d : -f 2)
 
-FROM node:22-bookworm-slim
+FROM node:26-trixie-slim
 COPY --from=build /opt/rocketmq-native /opt/rocketmq-native
 ENV PATH=/opt/rocketmq-native/bin:$PATH ADVERTISE=127.0.0.1
 RUN install -d -o node -g node /data

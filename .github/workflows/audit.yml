@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       # The audit reads the lock file, so nothing has to be installed.
       # It includes the development dependencies, among which are the optional peers and what the console bundles.
       - run: npm audit

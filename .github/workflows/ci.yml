@@ -17,17 +17,13 @@ concurrency:
 
 jobs:
   gate:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - uses: ./.github/actions/interop-tools
       - uses: ./.github/actions/rust
@@ -36,17 +32,13 @@ jobs:
       - run: npm run lint:workflows
 
   full:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       # The tests of backups install their S3 server with it.
       - uses: mamba-org/setup-micromamba@v2
@@ -64,7 +56,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - uses: ./.github/actions/interop-tools
       - uses: ./.github/actions/rust
@@ -77,14 +69,13 @@ jobs:
       fail-fast: false
       matrix:
         system: [macos-latest, windows-latest]
-        node: [22, 24, 26]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
@@ -113,7 +104,7 @@ jobs:
           fetch-depth: 0 # the previous release and the tags
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - uses: ./.github/actions/interop-tools
       # long/chart installs Helm and Kubernetes with it.

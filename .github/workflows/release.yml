@@ -29,7 +29,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - uses: ./.github/actions/rust
       - run: npm ci
@@ -49,7 +49,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - uses: ./.github/actions/rust
       - run: npm ci
@@ -76,8 +76,8 @@ jobs:
         include:
           - { name: linux-x64-gnu, system: ubuntu-latest }
           - { name: linux-arm64-gnu, system: ubuntu-24.04-arm }
-          - { name: linux-x64-musl, system: ubuntu-latest, container: 'node:24-alpine' }
-          - { name: linux-arm64-musl, system: ubuntu-24.04-arm, container: 'node:24-alpine' }
+          - { name: linux-x64-musl, system: ubuntu-latest, container: 'node:26-alpine' }
+          - { name: linux-arm64-musl, system: ubuntu-24.04-arm, container: 'node:26-alpine' }
           - { name: darwin-x64, system: macos-15-intel }
           - { name: darwin-arm64, system: macos-latest }
           - { name: win32-x64-msvc, system: windows-latest }
@@ -87,7 +87,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - uses: actions/download-artifact@v7
         with:
           name: packages
@@ -111,7 +111,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24 # trusted publishing needs npm 11.5.1 or later
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v7
         with:
