@@ -10,7 +10,7 @@ const CHEAP_BUILT_INS = new Set(
   'async_hooks buffer diagnostics_channel events fs os path process timers timers/promises util util/types'.split(' ')
 )
 
-/** Prints what has been required when the process ends. */
+/** Prints what has been loaded when the process ends. */
 const RECORDER = `
 const Module = require('node:module')
 const { writeSync } = require('node:fs')
@@ -21,10 +21,21 @@ Module.prototype.require = function (id) {
   if (Module.isBuiltin(id)) builtIns.add(id.replace('node:', ''))
   return original.call(this, id)
 }
+// What an ES module such as commander imports passes neither require() nor its cache.
+const imported = new Set()
+Module.registerHooks({
+  resolve(id, context, next) {
+    const resolved = next(id, context)
+    if (!context.conditions.includes('import') || !context.parentURL?.includes('/node_modules/')) return resolved
+    if (Module.isBuiltin(id)) builtIns.add(id.replace('node:', ''))
+    else imported.add(resolved.url)
+    return resolved
+  }
+})
 const modules = []
 const bundle = require('./dist/bundle.js')
 for (const [id, define] of Object.entries(bundle)) bundle[id] = (...given) => (modules.push(id), define(...given))
-const files = () => Object.keys(require.cache).filter(file => !preloaded.has(file))
+const files = () => [...Object.keys(require.cache).filter(file => !preloaded.has(file)), ...imported]
 process.on('exit', () => writeSync(1, JSON.stringify({ files: files(), modules, builtIns: [...builtIns] })))
 `
 
