@@ -31,7 +31,7 @@ async function serve(listener: RequestListener) {
 }
 
 async function serveFastify(bodies: unknown[]) {
-  const app = (await load('fastify@5.6.1'))()
+  const app = (await load('fastify@5.12.10'))()
   app.post('/', async ({ body }: Parsed) => bodies.push(body))
   await app.ready()
   return serve(app.routing)
@@ -86,7 +86,7 @@ describe('a function behind consume --post', () => {
   })
 
   it('gets parsed JSON and forms in Express', async () => {
-    const express = await load('express@5.1.0')
+    const express = await load('express@5.3.0')
     const bodies: unknown[] = []
     const app = express().use(express.json(), express.urlencoded())
     app.post('/', ({ body }: Parsed, response: ServerResponse) => response.end(String(bodies.push(body))))

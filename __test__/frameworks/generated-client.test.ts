@@ -27,7 +27,7 @@ console.log(JSON.stringify({ body, contentType, keys, properties, outcomes }))
 `
 
 it('a generated client compiles, sends an object, receives it and settles it', { timeout: 600_000 }, async () => {
-  const generator = await installPackages(['openapi-typescript@7.9.1', 'openapi-fetch@0.14.1', 'typescript@5.9.3'])
+  const generator = await installPackages(['openapi-typescript@7.13.0', 'openapi-fetch@0.17.0', 'typescript@5.9.3'])
   using directory = new TemporaryDirectory()
   await using server = await startServer()
   await using gateway = await startGateway({ namesrvAddr: server.nameServerAddress })

@@ -6,8 +6,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { Project, manifest } from './project.mjs'
 
-/** The last one that runs on Node.js 20. */
-const VERDACCIO = '6.8.0'
+const VERDACCIO = '6.10.4'
 
 export class Registry {
   /** Downloads whose path matches this pattern get 404. */

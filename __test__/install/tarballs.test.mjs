@@ -36,7 +36,7 @@ describe('the packed packages', () => {
   it('leave publint and attw nothing to say', async () => {
     const publint = await project.run('npm', ['exec', '--yes', '--', 'publint@0.3.25', mainTarball, '--strict'])
     assert.match(publint, /All good!/)
-    const attw = await project.run('npm', ['exec', '--yes', '--', '@arethetypeswrong/cli@0.18.5', mainTarball])
+    const attw = await project.run('npm', ['exec', '--yes', '--', '@arethetypeswrong/cli@0.18.6', mainTarball])
     assert.match(attw, /No problems found/)
   })
 

@@ -22,7 +22,7 @@ interface BullMQ {
 }
 
 export async function bullmq({ jobs, workers, bodyBytes }: Workload): Promise<Contender> {
-  const installed = await installPackages(['bullmq@6.9.0', 'ioredis@5'])
+  const installed = await installPackages(['bullmq@6.9.14', 'ioredis@6.2.0'])
   const { Queue, Worker } = createRequire(__filename)(installed) as BullMQ
   const directory = new TemporaryDirectory()
   const connection = { host: '127.0.0.1', port: await freePort() }

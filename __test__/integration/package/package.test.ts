@@ -1,7 +1,7 @@
 /** What users install: the packed package in a project of its own, for ES modules and for CommonJS, with its types. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
@@ -76,8 +76,6 @@ describe('the packed package', () => {
   before(async () => {
     using clone = new TemporaryDirectory()
     copyPackage(clone.path)
-    // npm 10 runs `prepare` in spite of --ignore-scripts.
-    cpSync(join(repositoryRoot(), 'scripts'), join(clone.path, 'scripts'), { recursive: true })
     const options = { cwd: clone.path, shell: process.platform === 'win32' }
     await run('npm', ['pack', '--ignore-scripts', '--pack-destination', project], options)
     await installPackage(project, join(project, `rocketmq-native-${manifest.version}.tgz`), manifest)

@@ -14,7 +14,7 @@ import { APACHE, type Installed, NODE, type Server, eachInNew, everyRow } from '
 import { type BenchServer, createTopic, startApache, startNative, untilRouted } from '../servers.js'
 
 /** The successor of the package `nats`, which has no batches. */
-export const NATS_CLIENT: [string, string] = ['@nats-io/jetstream@3.4.0', '@nats-io/transport-node@3.4.0']
+export const NATS_CLIENT: [string, string] = ['@nats-io/jetstream@3.5.0', '@nats-io/transport-node@3.5.0']
 
 /** The client is too slow to fill a disk, so nothing is freed. */
 function withGrpcClient(directory: string, server: BenchServer, endpoints: string, proxy?: ApacheProxy): Server {

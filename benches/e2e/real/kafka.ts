@@ -13,7 +13,7 @@ import { until } from '../../../__test__/support/until.js'
 import { installPackages } from '../../install-packages.js'
 import { REAL_TOPIC } from './rows.js'
 
-const CLIENT = '@platformatic/kafka@2.15.0'
+const CLIENT = '@platformatic/kafka@2.20.0'
 /** As in kafka-server-start.sh. */
 const HEAP = ['-Xms1g', '-Xmx1g', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20', '-XX:InitiatingHeapOccupancyPercent=35']
 /** The node is paused while others are measured. Its controller would fence its broker after 9 s of that. */
