@@ -3,4 +3,4 @@
 import '@nestjs/common'
 import '@nestjs/microservices'
 
-export * from '../dist/nestjs/nestjs.js'
+export * from '../dist/nestjs/nestjs.mjs'

@@ -1,1 +1,1 @@
-export * from '../dist/telemetry/opentelemetry.js'
+export * from '../dist/telemetry/opentelemetry.mjs'

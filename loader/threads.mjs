@@ -1,1 +1,1 @@
-export * from '../dist/threads/threads.js'
+export * from '../dist/threads/threads.mjs'

@@ -21,15 +21,10 @@ const output = tests ? 'build/ts' : 'dist'
 
 const INDEX = 'index.js'
 const COMMAND_LINE = 'cli/main.js'
-/** The modules that are loaded by path: the `exports` and `bin` of package.json, and the file that piscina starts. */
-const ENTRIES = [
-  INDEX,
-  COMMAND_LINE,
-  'nestjs/nestjs.js',
-  'telemetry/opentelemetry.js',
-  'threads/threads.js',
-  'threads/thread.js'
-]
+/** The `exports` of package.json. */
+const PUBLIC_ENTRIES = [INDEX, 'nestjs/nestjs.js', 'telemetry/opentelemetry.js', 'threads/threads.js']
+/** The modules that are loaded by path: those, the `bin` of package.json, and the file that piscina starts. */
+const ENTRIES = [...PUBLIC_ENTRIES, COMMAND_LINE, 'threads/thread.js']
 /** An application's bundler resolves every `require()` of a file, so the library's file must not name an optional peer. */
 const FOLDERS_WITH_PEERS = new Set(['nestjs', 'telemetry', 'threads'])
 
@@ -201,18 +196,27 @@ function writeBundle(file) {
   write(file, `${parts.join('')}//# sourceMappingURL=${posix.basename(file)}.map\n`)
 }
 
+const namesOf = id => [...new Set(modules.get(id).code.match(EXPORTED_NAME))]
+
 /** The file at a module's own path, which exports the module from its bundle. */
 function writeEntry(id) {
-  const names = new Set(modules.get(id).code.match(EXPORTED_NAME))
   const lines = [
     ...(id === COMMAND_LINE ? ['#!/usr/bin/env node'] : []),
     '"use strict";',
     `const __load = ${requireFrom(id, 'load.js')};`,
     `module.exports = ${loadFrom(id, id)};`,
     '// Node.js reads these names for `import`.',
-    ...[...names].map(name => `0 && (exports.${name} = 0);`)
+    ...namesOf(id).map(name => `0 && (exports.${name} = 0);`)
   ]
   write(id, `${lines.join('\n')}\n`)
+}
+
+/**
+ * The entry as an ES module. `export *` would pass on the name 'module.exports', which Node.js gives to CommonJS. Then
+ * `require()` of an application's module that re-exports the package would return the package instead of that module.
+ */
+function writeModuleEntry(id) {
+  write(id.replace(/\.js$/, '.mjs'), `export { ${namesOf(id).join(', ')} } from "./${posix.basename(id)}";\n`)
 }
 
 const bundles = new Set([...modules.keys()].map(bundleOf))
@@ -223,3 +227,4 @@ rmSync(output, { recursive: true, force: true })
 write('load.js', LOADER)
 for (const file of bundles) writeBundle(file)
 for (const id of tests ? modules.keys() : ENTRIES) writeEntry(id)
+if (!tests) for (const id of PUBLIC_ENTRIES) writeModuleEntry(id)

@@ -1,8 +1,12 @@
 /** What a program reads when it loads the built package. It is counted, not timed, so that a busy machine passes. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
 
 /** Built-in modules that Node.js has loaded before a program starts, or that take a fraction of a millisecond. */
@@ -101,6 +105,16 @@ describe('loading the package', () => {
       Promise.all([...entries.map(require), ...entries.map(name => import(name))]).then(all =>
         console.log(new Set(all.map(entry => entry.NonRetryableError.prototype)).size))`
     assert.equal(await run(program), '1\n')
+  })
+
+  it('lets a program require its own ES module that re-exports an entry point', async () => {
+    using directory = new TemporaryDirectory()
+    for (const entry of ['index', 'nestjs', 'opentelemetry', 'threads']) {
+      const file = join(directory.path, `${entry}.mjs`)
+      const url = pathToFileURL(join(repositoryRoot(), 'loader', `${entry}.mjs`))
+      writeFileSync(file, `export * from '${url}'\nexport const own = 'kept'`)
+      assert.equal(await run(`console.log(require(${JSON.stringify(file)}).own)`), 'kept\n', entry)
+    }
   })
 
   it('keeps one copy of each class if the module cache is cleared before a first use, as by Jest', async () => {
