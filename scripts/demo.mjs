@@ -1,6 +1,7 @@
 /** `npm run demo`: makes the development build and dist/, and runs the `demo` command with the given arguments. */
 import { spawnSync } from 'node:child_process'
 import { BUILD_ADDON, beforeAddon, placeAddon } from './local-addon.mjs'
+import { spawnArguments } from './spawn-arguments.mjs'
 
 const WHICH_BUILD = `
 This is the development build, which has assertions and little optimization.
@@ -8,8 +9,7 @@ For the full speed, run: npm run build && node dist/cli/main.js demo
 `
 
 function run([program, ...words], options) {
-  const shell = process.platform === 'win32' && program === 'npm'
-  const { status, error, stdout } = spawnSync(program, words, { stdio: 'inherit', shell, ...options })
+  const { status, error, stdout } = spawnSync(...spawnArguments(program, words, { stdio: 'inherit', ...options }))
   if (error) throw error
   if (status !== 0) process.exit(status ?? 1)
   return stdout

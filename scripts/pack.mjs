@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util'
 import { NapiCli, parseTriple } from '@napi-rs/cli'
 import { ADDONS, addonOf, buildAddon, flawOf, hostTarget } from './cross/addon.mjs'
 import { addonPackage } from './package-names.mjs'
+import { spawnArguments } from './spawn-arguments.mjs'
 import { billOfMaterials, linkedCrates, notices } from './third-party.mjs'
 
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
@@ -41,12 +42,8 @@ const flaw = target => (local ? "may need this machine's version of the system l
 const writeJson = (file, value) => writeFileSync(file, `${JSON.stringify(value, null, 2)}\n`)
 
 function pack(directory) {
-  const options = { stdio: 'inherit', shell: process.platform === 'win32' }
-  execFileSync(
-    'npm',
-    ['pack', '--silent', '--ignore-scripts', '--pack-destination', 'packages', `./${directory}`],
-    options
-  )
+  const words = ['pack', '--silent', '--ignore-scripts', '--pack-destination', 'packages', `./${directory}`]
+  execFileSync(...spawnArguments('npm', words, { stdio: 'inherit' }))
 }
 
 rmSync('packages', { recursive: true, force: true })

@@ -5,11 +5,10 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { checkPackages } from './build-tools.mjs'
-
-const windows = process.platform === 'win32'
+import { spawnArguments } from './spawn-arguments.mjs'
 
 function run(script) {
-  const { status } = spawnSync('npm', ['run', script], { stdio: 'inherit', shell: windows })
+  const { status } = spawnSync(...spawnArguments('npm', ['run', script], { stdio: 'inherit' }))
   if (status !== 0) process.exit(status ?? 1)
 }
 

@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { addonPackage, platformOf, tarballName } from './package-names.mjs'
+import { spawnArguments } from './spawn-arguments.mjs'
 
 /** A scan has taken 90 minutes. The timeout in release.yml covers two waits: for the addons and for the main package. */
 const WAIT_MINUTES = Number(process.env.PUBLISH_WAIT_MINUTES || 150)
@@ -45,8 +46,7 @@ function checkedOptions() {
 }
 
 function npm(words, spawnOptions) {
-  const shell = process.platform === 'win32'
-  const result = spawnSync('npm', [...words, ...options], { encoding: 'utf8', shell, ...spawnOptions })
+  const result = spawnSync(...spawnArguments('npm', [...words, ...options], { encoding: 'utf8', ...spawnOptions }))
   if (result.error) fail(`npm does not run (${result.error.message}): put it on the PATH`)
   return result
 }

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants, getPriority, setPriority } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
+import { spawnArguments } from '../spawn-arguments.mjs'
 import { countTests, withoutPasses } from './results.mjs'
 
 /** After this long without a line, it says what is running. */
@@ -50,13 +51,8 @@ export class Steps {
    */
   async run(name, [program, ...words], { cwd, env, nice, timeoutMs, isTest, hasDataOnStdout } = {}) {
     const startMs = performance.now()
-    const shell = process.platform === 'win32' && program === 'npm'
-    const child = spawn(program, words, {
-      cwd,
-      env: { ...process.env, ...env },
-      shell,
-      stdio: ['ignore', 'pipe', 'pipe']
-    })
+    const options = { cwd, env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] }
+    const child = spawn(...spawnArguments(program, words, options))
     if (nice !== undefined && child.pid !== undefined) setPriority(child.pid, Math.max(nice, getPriority()))
     const step = { child, output: '', data: '' }
     child.stdout.setEncoding('utf8').on('data', text => (step[hasDataOnStdout ? 'data' : 'output'] += text))
