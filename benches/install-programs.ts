@@ -7,8 +7,7 @@ import { repositoryRoot } from '../__test__/support/repository.js'
 
 const run = promisify(execFile)
 
-/** Needs Go 1.26. Later releases need Go 1.27. */
-const NATS_VERSION = 'v2.15.3'
+const NATS_VERSION = 'v2.15.4'
 
 /** An installed program. */
 export interface Program {
