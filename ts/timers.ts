@@ -133,7 +133,6 @@ export function afterMicrotasks(task: () => void): void {
     task()
   }
   // Fake timers that were installed before this package was loaded have replaced `nextTick`, and no module has the real one.
-  // This is not cancelled: clearing an immediate from a tick makes Node.js 20 loop for ever if a later tick throws.
   inNextTurn(run)
   void SOON.then(() => nextTick(run))
 }
