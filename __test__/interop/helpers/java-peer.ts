@@ -74,8 +74,15 @@ export async function peerLib(): Promise<string> {
   return jarsOf(join(interop, 'peer', 'pom.xml'), 'lib')
 }
 
+function digestOf(files: readonly string[]): string {
+  const hash = createHash('sha256')
+  for (const file of files) hash.update(readFileSync(file))
+  return hash.digest('hex').slice(0, 16)
+}
+
+/** Fetches the jars of a pom.xml, once for each content. Returns their directory. */
 async function jarsOf(pom: string, name: string): Promise<string> {
-  const lib = join(cache, name)
+  const lib = join(cache, `${name}-${digestOf([pom])}`)
   if (!existsSync(lib)) await fetchJars(pom, lib)
   return lib
 }
@@ -86,9 +93,7 @@ async function compile(sources: string, lib: string): Promise<string> {
     .filter(name => name.endsWith('.java'))
     .sort()
     .map(name => join(sources, name))
-  const hash = createHash('sha256')
-  for (const file of files) hash.update(readFileSync(file))
-  const classes = join(cache, `classes-${hash.digest('hex').slice(0, 16)}`)
+  const classes = join(cache, `classes-${digestOf(files)}`)
   if (existsSync(classes)) return classes
   const partial = `${classes}.partial-${process.pid}`
   mkdirSync(partial, { recursive: true })
