@@ -78,11 +78,10 @@ async function buildTypeScript() {
   return builds.every(({ passed }) => passed)
 }
 
-/** Returns the files that can run. */
-async function fetchApache(files) {
+/** Runs a program of the interop helpers if a file needs Apache. Returns the files that can run. */
+async function prepareApache(files, name, helper) {
   if (!files.some(needsApache)) return files
-  const prepare = [process.execPath, 'build/__test__/interop/helpers/prepare-peer.js']
-  const { passed } = await steps.run("fetch Apache's servers and SDKs", prepare)
+  const { passed } = await steps.run(name, [process.execPath, `build/__test__/interop/helpers/${helper}.js`])
   return passed ? files : files.filter(file => !needsApache(file))
 }
 
@@ -123,9 +122,11 @@ async function testNode(files) {
 /** Returns the Node.js files that can run, once the addon and their code are built. */
 async function prepareFiles(files) {
   if (files.length === 0) return []
-  const compiled = buildTypeScript().then(passed => (passed ? fetchApache(files) : []))
+  const fetchApache = () => prepareApache(files, "fetch Apache's servers and SDKs", 'prepare-peer')
+  const compiled = buildTypeScript().then(passed => (passed ? fetchApache() : []))
   const [hasAddon, runnable] = await Promise.all([buildAddon(files), compiled])
-  return hasAddon ? runnable : []
+  // This starts Apache's servers, and the helpers for that load the addon.
+  return hasAddon ? prepareApache(runnable, "archive Apache's classes", 'class-archive') : []
 }
 
 beforeAddon()

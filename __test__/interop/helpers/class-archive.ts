@@ -1,3 +1,4 @@
+/** Creates {@link CLASS_ARCHIVE}, unless there is one for this JDK and these jars. */
 import { execFile } from 'node:child_process'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,8 +19,7 @@ async function listClasses(file: string): Promise<void> {
   writeFileSync(file, text.slice(0, text.lastIndexOf('\n') + 1))
 }
 
-/** Creates {@link CLASS_ARCHIVE}, unless there is one for this JDK and these jars. */
-export async function archiveClasses(): Promise<void> {
+async function archiveClasses(): Promise<void> {
   const jars = join(await peerLib(), '*')
   const java = (archive: string, ...flags: string[]) =>
     promisify(execFile)('java', ['-cp', jars, '-XX:+UseSerialGC', `-XX:SharedArchiveFile=${archive}`, ...flags])
@@ -30,3 +30,5 @@ export async function archiveClasses(): Promise<void> {
   await java(partial, '-Xshare:dump', `-XX:SharedClassListFile=${list}`)
   renameSync(partial, CLASS_ARCHIVE)
 }
+
+void archiveClasses()
