@@ -14,8 +14,15 @@ export const PEER_VERSION = '5.5.0'
 const cache = join(repositoryRoot(), '.cache', `rocketmq-${PEER_VERSION}`)
 const interop = join(repositoryRoot(), '__test__', 'interop')
 
+/** The oldest JDK that runs our Java programs. */
+const JAVA_RELEASE = '25'
+
+/** Netty, RocksDB and the codecs use `Unsafe` and native libraries. The JVM would warn of each on standard error. */
+const LIBRARY_JVM_FLAGS = ['--sun-misc-unsafe-memory-access=allow', '--enable-native-access=ALL-UNNAMED']
+
 /** Apache's broker and store reach into the JDK: these are the flags of its own start scripts, and one for `PeerServer`. */
 export const PEER_JVM_FLAGS: readonly string[] = [
+  ...LIBRARY_JVM_FLAGS,
   '--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED',
   '--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED',
   '--add-opens=java.base/java.nio=ALL-UNNAMED',
@@ -32,6 +39,7 @@ const NO_OPTIMIZER = '-XX:TieredStopAtLevel=1'
 
 /** Flags for a short-lived JVM of a test, where start-up time counts and throughput does not. */
 export const QUICK_JVM_FLAGS: readonly string[] = [
+  ...LIBRARY_JVM_FLAGS,
   '-Xmx256m',
   '-XX:+UseSerialGC',
   NO_OPTIMIZER,
@@ -97,7 +105,8 @@ async function compile(sources: string, lib: string): Promise<string> {
   if (existsSync(classes)) return classes
   const partial = `${classes}.partial-${process.pid}`
   mkdirSync(partial, { recursive: true })
-  await run('javac', [`-J${NO_OPTIMIZER}`, '-nowarn', '-cp', join(lib, '*'), '-d', partial, ...files])
+  const flags = [`-J${NO_OPTIMIZER}`, '--release', JAVA_RELEASE, '-nowarn']
+  await run('javac', [...flags, '-cp', join(lib, '*'), '-d', partial, ...files])
   publish(partial, classes)
   return classes
 }
