@@ -25,16 +25,21 @@ const FOR_NAME_SERVERS: ReadonlySet<number> = new Set([
   RequestCode.GET_BROKER_MEMBER_GROUP
 ])
 
+/** Whether a broker passes on a consumer's response to this request. Apache's leaves the consumer's version in it. */
+export function isAnsweredByConsumer(code: number): boolean {
+  return code === RequestCode.GET_CONSUMER_RUNNING_INFO || code === RequestCode.CONSUME_MESSAGE_DIRECTLY
+}
+
 /**
  * Fits requests to the servers of 4.x, so that no other code has to know of them. A request that such a server would
  * never respond to is not sent, and its caller gets the refusal of a newer one.
  */
 export class OldServers {
-  /** By address, the version in the last response. */
+  /** By address, the version in the server's last response of its own. */
   readonly #versions = new Map<string, number>()
 
-  note(address: string, version: number): void {
-    this.#versions.set(address, version)
+  note(address: string, requestCode: number, version: number): void {
+    if (!isAnsweredByConsumer(requestCode)) this.#versions.set(address, version)
   }
 
   /** An old server may come back upgraded. If a new one comes back as an old one, its next response shows that. */

@@ -335,7 +335,7 @@ export class RemotingClient {
     this.#tunnelAdvice?.requested(address, code)
     const response = await pending.promise
     this.#tunnelAdvice?.reached(address)
-    this.#oldServers.note(address, response.version)
+    this.#oldServers.note(address, code, response.version)
     if (this.#foreignServers.note(address, code, response.version)) this.#updateLanguages()
     return response
   }

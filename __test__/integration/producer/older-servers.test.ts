@@ -10,6 +10,7 @@ import { until } from '../../support/until.js'
 
 const V4_8_0 = 373
 const V4_9_7 = 407
+const V5_5_0 = 513
 const MESSAGE = { topic: 'T', body: 'b' }
 
 async function producerOf(cluster: FakeCluster, options: Partial<ProducerOptions> = {}): Promise<Producer> {
@@ -44,13 +45,35 @@ describe('a request that an old server would never respond to', () => {
     await admin.start()
     await assert.rejects(admin.brokers.haStatus(broker.address), NotSupportedError)
     assert.equal(codes.join(), `${RequestCode.UNREGISTER_CLIENT}`)
-    version = 513
+    version = V5_5_0
     for (const socket of broker.sockets) socket.destroy()
     await until('the request arrives', async () => {
       await Promise.allSettled([admin.brokers.haStatus(broker.address)])
       return codes.includes(RequestCode.GET_BROKER_HA_STATUS)
     })
   })
+
+  for (const [version, consumerVersion] of [
+    [V4_8_0, V5_5_0],
+    [V5_5_0, V4_8_0]
+  ] as const) {
+    it(`depends on the broker's version ${version}, not on that of a consumer whose response it passes on`, async () => {
+      const codes: number[] = []
+      await using broker = await FakeServer.start((request, socket) => {
+        codes.push(request.code)
+        const isOfConsumer = request.code === RequestCode.GET_CONSUMER_RUNNING_INFO
+        socket.write(reply(request, { version: isOfConsumer ? consumerVersion : version, body: Buffer.from('{}') }))
+      })
+      await using nameServer = await FakeServer.start((request, socket) =>
+        socket.write(knows(['a', broker.address])(request))
+      )
+      await using admin = new Admin({ namesrvAddr: nameServer.address })
+      await admin.start()
+      await admin.clients.consumer('g', 'member')
+      await Promise.allSettled([admin.brokers.haStatus(broker.address)])
+      assert.equal(codes.includes(RequestCode.GET_BROKER_HA_STATUS), version === V5_5_0)
+    })
+  }
 
   it('is not sent to a name server of 4.9 either', async () => {
     const codes: number[] = []

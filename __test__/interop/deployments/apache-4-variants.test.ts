@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { after, before, describe, it } from 'node:test'
-import { NotSupportedError } from '../../../ts/index.js'
+import { Admin, NotSupportedError } from '../../../ts/index.js'
 import { NOT_FOUND, allow, allowInFile } from '../../support/background-errors.js'
 import { cli } from '../../support/cli.js'
-import { numbered, startProducer } from '../../support/clients/clients.js'
+import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 import { type Apache4, DENIED_TOPIC, startApache4 } from './apache-4.js'
 import { itDeliversEverySend } from './every-send.js'
 import { itRefusesPop } from './jobs.js'
-import { createTopic, itSendsAndConsumes, prepareTopic } from './messaging.js'
+import { PATIENT, createTopic, itSendsAndConsumes, prepareTopic } from './messaging.js'
 
 // Some tests send lists of their own to 4.8.0.
 allowInFile(NOT_FOUND, /is older than 4\.9\.0/)
@@ -61,6 +61,17 @@ describe('Apache RocketMQ 4.8.0', { concurrency: true }, () => {
     await using doctor = cli('doctor', '-t', topic, '-n', at.nameServerAddress)
     await doctor.exited()
     assert.doesNotMatch(doctor.stdout + doctor.stderr, /no response|timed out/)
+  })
+
+  it("does not take the version in a consumer's response for the broker's", async () => {
+    const { topic, consuming } = await prepareTopic(at, 'Asked')
+    await using _ = await TestConsumer.start(at, { ...consuming, topic })
+    // No other test's response may correct the version in between.
+    await using admin = new Admin({ ...PATIENT, namesrvAddr: at.nameServerAddress, instanceName: topic })
+    await admin.start()
+    const member = await until('it is a member', async () => (await admin.groups.members(topic))?.connections[0])
+    await admin.clients.consumer(topic, member.clientId)
+    await assert.rejects(admin.brokers.timers(at.broker.address), NotSupportedError)
   })
 })
 

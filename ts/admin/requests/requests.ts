@@ -22,6 +22,7 @@ import { MASTER_ID, PermName, parseClusterInfo } from '../../route/topic-route-d
 import { retryTopicOf } from '../../message/topics.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { capabilitiesOf } from '../../remoting/capabilities.js'
+import { isAnsweredByConsumer } from '../../remoting/old-servers.js'
 import { whileMasterMoves } from './moving-master.js'
 import { ResponseBody } from './response-body.js'
 import type { RuntimeInfo } from '../servers/runtime-info.js'
@@ -121,7 +122,7 @@ export class AdminRequests {
       bytes
     )
     const response = await supported(address, request)
-    this.#versions.set(address, response.version)
+    if (!isAnsweredByConsumer(code)) this.#versions.set(address, response.version)
     return response
   }
 
