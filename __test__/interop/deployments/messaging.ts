@@ -1,6 +1,6 @@
 /** What producers and consumers must do on every kind of deployment. */
 import assert from 'node:assert/strict'
-import { it } from 'node:test'
+import { describe, it } from 'node:test'
 import type { Admin } from '../../../ts/index.js'
 import { LitePullConsumer, PushConsumer, TransactionProducer } from '../../../ts/index.js'
 import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
@@ -116,40 +116,44 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
     )
   })
 
-  for (const orderly of [false, true]) {
-    it(`retries, dead-letters and replays a compressed message of ${orderly ? 'an orderly' : 'a concurrent'} group`, async () => {
-      const { at, topic, sending, consuming } = await prepare(orderly ? 'Orderly' : 'Retried')
-      const { messages } = at.admin
-      await using producer = await startProducer(at, sending)
-      const body = repetitive(2 * QUICK_BROKER.maxMessageSize)
-      const { msgId } = await producer.send({ topic, body })
-      const bodies: Buffer[] = []
-      await using consumer = new PushConsumer({
-        ...consuming,
-        maxReconsumeTimes: 1,
-        suspendCurrentQueueTimeMillis: 10,
-        onError: allow(LISTENER_FAILURE)
+  // One at a time. If a topic changes while Apache's 4.8.0 creates a dead-letter topic, both registrations can carry the same
+  // data version. The name server then ignores the second, and the dead-letter topic gets no route.
+  describe('a message that keeps failing', { concurrency: false }, () => {
+    for (const orderly of [false, true]) {
+      it(`retries, dead-letters and replays a compressed message of ${orderly ? 'an orderly' : 'a concurrent'} group`, async () => {
+        const { at, topic, sending, consuming } = await prepare(orderly ? 'Orderly' : 'Retried')
+        const { messages } = at.admin
+        await using producer = await startProducer(at, sending)
+        const body = repetitive(2 * QUICK_BROKER.maxMessageSize)
+        const { msgId } = await producer.send({ topic, body })
+        const bodies: Buffer[] = []
+        await using consumer = new PushConsumer({
+          ...consuming,
+          maxReconsumeTimes: 1,
+          suspendCurrentQueueTimeMillis: 10,
+          onError: allow(LISTENER_FAILURE)
+        })
+        consumer.subscribe(topic)
+        const failTwice = (message: { body: Buffer }): void => assert.ok(bodies.push(message.body) > 2)
+        if (orderly) consumer.eachMessage(failTwice, { orderly })
+        else consumer.eachMessage(failTwice)
+        await consumer.start()
+        await until('it is a dead letter', async () => (await messages.countDeadLetters(topic)) === 1)
+        if (at.hidesDeadLetters) {
+          await assert.rejects(messages.replay(topic), { message: /topics update '?%DLQ%\w+'? --perm rw/ })
+          await at.admin.topics.update(`%DLQ%${topic}`, { perm: 6 })
+        }
+        await until(
+          'it is tracked as one',
+          async () => (await messages.track((await messages.find(topic, msgId))!))[0]?.trackType === 'DEAD_LETTER'
+        )
+        assert.equal(await messages.replay(topic, { onlyGroup: true }), 1)
+        await until('it is redelivered', () => bodies.length === 3)
+        assert.ok(bodies.every(each => each.equals(body)))
+        assert.equal(await messages.countDeadLetters(topic), 0)
       })
-      consumer.subscribe(topic)
-      const failTwice = (message: { body: Buffer }): void => assert.ok(bodies.push(message.body) > 2)
-      if (orderly) consumer.eachMessage(failTwice, { orderly })
-      else consumer.eachMessage(failTwice)
-      await consumer.start()
-      await until('it is a dead letter', async () => (await messages.countDeadLetters(topic)) === 1)
-      if (at.hidesDeadLetters) {
-        await assert.rejects(messages.replay(topic), { message: /topics update '?%DLQ%\w+'? --perm rw/ })
-        await at.admin.topics.update(`%DLQ%${topic}`, { perm: 6 })
-      }
-      await until(
-        'it is tracked as one',
-        async () => (await messages.track((await messages.find(topic, msgId))!))[0]?.trackType === 'DEAD_LETTER'
-      )
-      assert.equal(await messages.replay(topic, { onlyGroup: true }), 1)
-      await until('it is redelivered', () => bodies.length === 3)
-      assert.ok(bodies.every(each => each.equals(body)))
-      assert.equal(await messages.countDeadLetters(topic), 0)
-    })
-  }
+    }
+  })
 
   it('has the broker retry a failed message with default options', async () => {
     const { at, topic, sending, consuming } = await prepare('Default')
