@@ -21,7 +21,7 @@ public final class PeerServer {
     }
 
     /** Apache has no setting for the address of its replication port, and 4.9 has none for any port. They bind the JDK's wildcard. */
-    private static void listenOnLoopback() throws Exception {
+    static void listenOnLoopback() throws Exception {
         Field impl = InetAddress.class.getDeclaredField("impl");
         impl.setAccessible(true);
         Field wildcard = impl.get(null).getClass().getDeclaredField("anyLocalAddress");

@@ -76,6 +76,8 @@ public class StorePeer {
   }
 
   private static DefaultMessageStore open(String dir, Properties keys) throws Exception {
+    // A store listens for slaves, by default on every interface.
+    PeerServer.listenOnLoopback();
     MessageStoreConfig config = new MessageStoreConfig();
     config.setStorePathRootDir(dir);
     config.setStorePathCommitLog(dir + "/commitlog");
