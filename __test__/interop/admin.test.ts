@@ -1,7 +1,8 @@
 /** Our admin client on Apache's name server and broker. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { Admin, Producer } from '../../ts/index.js'
+import { Admin, Producer, type RPCHook } from '../../ts/index.js'
+import { RequestCode } from '../../ts/remoting/request-code.js'
 import { NOT_FOUND, allowInFile } from '../support/background-errors.js'
 import { describeAdminCommands } from '../support/checks/admin-commands.js'
 import { describeAdministration, describeRareAdministration } from '../support/checks/administration.js'
@@ -29,6 +30,18 @@ describe('an admin client', () => {
   describeRareAdministration("at Apache's, what fewer need", () => ({ nameServer: nameServer.address }))
   describeAdminCommands("the commands at Apache's servers", () => ({ nameServer: nameServer.address }))
   describeDeclarations("a declaration on Apache's broker", () => nameServer.address)
+
+  it('deletes declared groups without the request that would bring back one that was just deleted', async () => {
+    const codes = new Set<number>()
+    const rpcHook: RPCHook = { doBeforeRequest: (_, { code }) => void codes.add(code), doAfterResponse() {} }
+    await using admin = new Admin({ namesrvAddr: nameServer.address, rpcHook })
+    await admin.start()
+    await admin.apply({ groups: { GoneA: {}, GoneB: {} } })
+    codes.clear()
+    await admin.apply({ groups: { GoneA: { absent: true }, GoneB: { absent: true } } }, { allowDeletions: true })
+    assert.ok(codes.has(RequestCode.DELETE_SUBSCRIPTIONGROUP))
+    assert.ok(!codes.has(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG))
+  })
 
   it('tells of a topic and a group what mqadmin tells', async () => {
     const namesrvAddr = nameServer.address

@@ -157,7 +157,11 @@ export class GroupAdmin {
   async delete(group: string, options: BrokerChoice & { readonly offsets?: boolean } = {}): Promise<void> {
     const brokers = await this.#requests.chosen(options)
     const fields = { groupName: checkedGroup(group), cleanOffset: options.offsets ?? false }
-    const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, options)))
+    // A finder's request for the current settings would bring back a group that another caller has just deleted.
+    const finder = (options as FindOptions)[GROUP_FINDER]
+    const present = await Promise.all(
+      brokers.map(({ address }) => finder?.find(group, address, options) ?? this.#find(group, address, options))
+    )
     if (present.every(each => each === undefined)) {
       throw new RouteError(`${brokers.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
         reason: 'notFound'
