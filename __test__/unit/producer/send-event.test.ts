@@ -15,7 +15,7 @@ import { repositoryRoot } from '../../support/repository.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
 const MESSAGE = { topic: 'T', body: 'body' }
-const channel = tracingChannel<SendEvent, string>('rocketmq-native:send')
+const channel = tracingChannel<unknown, SendEvent>('rocketmq-native:send')
 
 type Said = [name: string, event: SendEvent]
 
