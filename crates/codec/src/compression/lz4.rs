@@ -239,7 +239,7 @@ mod tests {
                 65_537..=262_144 => 0x50,
                 _ => 0x70,
             };
-            assert_eq!(frame[4..6], [0x60, size_code], "{}", data.len());
+            assert_eq!(frame.get(4..6), Some([0x60, size_code].as_slice()), "{}", data.len());
             let mut read = Vec::new();
             FrameDecoder::new(frame.as_slice()).read_to_end(&mut read).unwrap();
             assert!(read == data, "{}", data.len());
