@@ -8,8 +8,13 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
 import type { Histogram } from '@opentelemetry/sdk-metrics'
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
-import type { Sampler } from '@opentelemetry/sdk-trace'
-import { TracerProvider, InMemorySpanExporter, SamplingDecision, SimpleSpanProcessor } from '@opentelemetry/sdk-trace'
+import type { Sampler } from '@opentelemetry/sdk-trace-base'
+import {
+  BasicTracerProvider,
+  InMemorySpanExporter,
+  SamplingDecision,
+  SimpleSpanProcessor
+} from '@opentelemetry/sdk-trace-base'
 import { ClientRegistry } from '../../../ts/client/client-registry.js'
 import { observed } from '../../../ts/consumer/listener/observed.js'
 import type { ProcessEvent } from '../../../ts/consumer/listener/process-event.js'
@@ -57,7 +62,7 @@ function instrumented(t: TestContext, decision: SamplingDecision, options: Instr
     }
   }
   const spans = new InMemorySpanExporter()
-  const tracerProvider = new TracerProvider({ sampler, spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] })
+  const tracerProvider = new BasicTracerProvider({ sampler, spanProcessors: [new SimpleSpanProcessor(spans)] })
   const { disable } = instrument({ tracerProvider, ...options })
   t.after(disable)
   return { asked, spans, disable }
