@@ -17,7 +17,7 @@ use windows_sys::Win32::System::Ioctl::{
 /// NTFS allocates the whole length of a file that is not marked. False where the file system has no sparse files, as
 /// FAT and exFAT.
 pub(crate) fn mark_sparse(file: &fs::File) -> io::Result<bool> {
-    Ok(control(file, FSCTL_SET_SPARSE, &FILE_SET_SPARSE_BUFFER { SetSparse: true }, None)?.is_some())
+    Ok(control(file, FSCTL_SET_SPARSE, &FILE_SET_SPARSE_BUFFER { SetSparse: 1 }, None)?.is_some())
 }
 
 /// False where the file system has no holes.
