@@ -13,7 +13,8 @@ export function inOwnContext<First, Second = void, Result = unknown>(
     // A query builder starts its work in `then()`, which must see the context of the call too.
     return isThenable(result) ? Promise.resolve(result) : result
   }
-  // With --no-async-context-frame, `enterWith()` writes to the current resource. So a call cannot run in that of the client.
+  // With --no-async-context-frame, `enterWith()` writes to the current resource. So a call cannot run in that of the
+  // client.
   const callInNew: typeof call = (first, second) =>
     new AsyncResource('ROCKETMQ_LISTENER').runInAsyncScope(call, undefined, first, second)
   return (first, second) => client.runInAsyncScope(callInNew, undefined, first, second)

@@ -1,4 +1,6 @@
-/** Connects each request directly or through its proxy. By default, neither Node.js nor AWS's SDK reads the variables. */
+/**
+ * Connects each request directly or through its proxy. By default, neither Node.js nor AWS's SDK reads the variables.
+ */
 import { setMaxListeners } from 'node:events'
 import { type ClientRequest, Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'

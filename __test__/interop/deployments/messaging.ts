@@ -116,8 +116,8 @@ export function itSendsAndConsumes(prefix: string, deployment: () => Deployment)
     )
   })
 
-  // One at a time. If a topic changes while Apache's 4.8.0 creates a dead-letter topic, both registrations can carry the same
-  // data version. The name server then ignores the second, and the dead-letter topic gets no route.
+  // One at a time. If a topic changes while Apache's 4.8.0 creates a dead-letter topic, both registrations can carry
+  // the same data version. The name server then ignores the second, and the dead-letter topic gets no route.
   describe('a message that keeps failing', { concurrency: false }, () => {
     for (const orderly of [false, true]) {
       it(`retries, dead-letters and replays a compressed message of ${orderly ? 'an orderly' : 'a concurrent'} group`, async () => {
