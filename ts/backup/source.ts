@@ -1,6 +1,7 @@
 /** The requests with which a backup reads one master. */
 import { randomUUID } from 'node:crypto'
 import type { AdminRequests, AnyOperation, BrokerAt } from '../admin/requests/requests.js'
+import { READ_RETRY_MS, waitOutAfterContact } from '../client/wait-out.js'
 import { NotSupportedError } from '../errors.js'
 import type {
   ArchivePage,
@@ -101,12 +102,20 @@ export class Source {
     }
   }
 
-  /** Tells the broker that its backup is complete, for the console and the metrics. */
-  async complete(): Promise<void> {
-    await this.#read(Operation.CompleteBackup, this.summary.timeMs)
+  /**
+   * Tells the broker that its backup is complete, for the console and the metrics. Its master may have moved since.
+   *
+   * @param requests with the usual timeout instead of that for pages, because a node may hang
+   */
+  async complete(requests: AdminRequests): Promise<void> {
+    const { brokerName, store, timeMs } = this.summary
+    await waitOutAfterContact(READ_RETRY_MS, async isRepeat => {
+      const { address } = isRepeat ? await requests.broker(brokerName, {}) : this.broker
+      await requests.perform(address, Operation.CompleteBackup, { fields: { store }, body: timeMs }, {})
+    })
   }
 
-  async #read(operation: AnyOperation, body: LogRequest | ArchiveRequest | number): Promise<Buffer> {
+  async #read(operation: AnyOperation, body: LogRequest | ArchiveRequest): Promise<Buffer> {
     return (await this.requests.perform(this.broker.address, operation, { body }, {})).body
   }
 }

@@ -62,7 +62,7 @@ export async function takeBackup(admin: Admin, catalog: Catalog, options: Backup
       const nameServer = await nameServerState(admin)
       const snapshot = { time, brokers, nameServer, laterFiles: await laterFiles(catalog, earlierFiles) }
       const file = await catalog.repository.addSnapshot(catalog.nextNumber, snapshot)
-      await Promise.all(sources.map(source => reportComplete(source, options)))
+      await Promise.all(sources.map(source => reportComplete(admin, source, options)))
       return { listed: catalog.add(file, snapshot), snapshot, newBytes }
     } catch (error) {
       if (attempt === MAX_ATTEMPTS || !mayPass(error)) throw error
@@ -108,10 +108,12 @@ async function copyBrokers(
 }
 
 /** The backup is good whether or not the broker learns of it. */
-async function reportComplete(source: Source, { onWarning }: BackupOptions): Promise<void> {
-  await source.complete().catch((error: unknown) => {
+async function reportComplete({ requests }: Admin, source: Source, { onWarning }: BackupOptions): Promise<void> {
+  await source.complete(requests).catch((error: unknown) => {
     const { brokerName } = source.summary
-    onWarning(`the backup is complete, but broker ${brokerName} has not recorded its time: ${toError(error).message}`)
+    onWarning(
+      `the backup is complete, but broker ${brokerName} may not have recorded its time: ${toError(error).message}`
+    )
   })
 }
 

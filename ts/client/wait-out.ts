@@ -16,7 +16,7 @@ export function waitOut<T>(retryForMs: number, request: (isRepeat: boolean) => P
 }
 
 /** As {@link waitOut}, for a broker that has just responded. If it has no master now, a failover has begun since. */
-export function waitOutAfterContact<T>(retryForMs: number, request: () => Promise<T>): Promise<T> {
+export function waitOutAfterContact<T>(retryForMs: number, request: (isRepeat: boolean) => Promise<T>): Promise<T> {
   return repeatWhile(error => mayPass(error, true), retryForMs, request)
 }
 

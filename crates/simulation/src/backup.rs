@@ -18,12 +18,8 @@ use crate::kernel::{self, Host};
 pub(crate) fn restored_copy(master: Host) -> Attempt<Disk> {
     let (disk, mut connection) = (Disk::new(), Connection::open(address(master, BROKER_PORT)));
     let fs = disk.files.process();
-    let mut read = |part: &str, body: Value| {
-        let fields: &Fields<'_> = &[("part", &part), ("snapshot", &1), ("from", &0)];
-        connection.call(READ_BACKUP, fields, body.to_string().as_bytes(), &[]).map(|response| response.0.body.to_vec())
-    };
-    let state = read("state", Value::Null)?;
-    let summary: Value = serde_json::from_slice(state.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
+    let (state, summary) = read_state(&mut connection)?;
+    let mut read = |part: &str, body: Value| read_part(&mut connection, part, &body);
     let [start, end] = ["logStart", "logEnd"].map(|name| summary[name].as_i64().unwrap());
     assert!(summary["store"].as_str().is_some_and(|id| !id.is_empty()), "a backup knows its store");
     let mut messages = Vec::new();
@@ -48,10 +44,8 @@ pub(crate) fn restored_copy(master: Host) -> Attempt<Disk> {
         }
         messages.extend([description, content].join(&b'\n'));
     }
-    read("complete", summary["timeMs"].clone())?;
-    let facts = connection.call(GET_BROKER_RUNTIME_INFO, &[], &[], &[])?;
-    let facts: Value = serde_json::from_slice(&facts.0.body).unwrap();
-    assert_eq!(facts["table"]["lastBackupTimestamp"], summary["timeMs"].to_string(), "the time of the last backup");
+    complete(&mut connection, &summary)?;
+    assert_eq!(last_backup(&mut connection)?, summary["timeMs"].to_string(), "the time of the last backup");
     trace!("restores the log from {start} to {end}, and {} objects", objects.len());
     kernel::run(master, "restore", move || {
         let clocks = Clocks::same(Arc::new(SystemClock::new()));
@@ -60,4 +54,29 @@ pub(crate) fn restored_copy(master: Host) -> Attempt<Disk> {
         rocketmq_broker::restore(Path::new(STORE), &state, &mut messages, &fs, &clocks).unwrap();
     });
     Ok(disk)
+}
+
+/// The state of a master, and its first line.
+pub(crate) fn read_state(master: &mut Connection) -> Attempt<(Vec<u8>, Value)> {
+    let state = read_part(master, "state", &Value::Null)?;
+    let summary = serde_json::from_slice(state.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
+    Ok((state, summary))
+}
+
+fn read_part(master: &mut Connection, part: &str, body: &Value) -> Attempt<Vec<u8>> {
+    let fields: &Fields<'_> = &[("part", &part), ("snapshot", &1), ("from", &0)];
+    Ok(master.call(READ_BACKUP, fields, body.to_string().as_bytes(), &[])?.0.body.to_vec())
+}
+
+/// Reports that the backup of the state with this summary is complete.
+pub(crate) fn complete(master: &mut Connection, summary: &Value) -> Attempt {
+    let fields: &Fields<'_> = &[("part", &"complete"), ("store", &summary["store"].as_str().unwrap())];
+    master.call(READ_BACKUP, fields, summary["timeMs"].to_string().as_bytes(), &[]).map(drop)
+}
+
+/// The time of the last backup, as the broker shows it.
+pub(crate) fn last_backup(broker: &mut Connection) -> Attempt<String> {
+    let facts = broker.call(GET_BROKER_RUNTIME_INFO, &[], &[], &[])?;
+    let facts: Value = serde_json::from_slice(&facts.0.body).unwrap();
+    Ok(facts["table"]["lastBackupTimestamp"].as_str().unwrap().to_owned())
 }

@@ -80,6 +80,11 @@ mod scenario {
     }
 
     #[test]
+    fn the_next_master_has_the_time_of_a_backup_that_its_predecessor_has_confirmed() {
+        run("backup-times");
+    }
+
+    #[test]
     fn a_restored_set_follows_what_has_changed_before_it_joins_again() {
         run("restored-sets");
     }

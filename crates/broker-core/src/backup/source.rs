@@ -13,7 +13,6 @@ use crate::meta::cluster::ClusterRecord;
 use crate::meta::live_config::Update;
 use crate::meta::offset_tables::Digests;
 use crate::meta::progress::Progress;
-use crate::persist::Table;
 use crate::role::snapshot::{Tables, progress};
 use crate::role::states::{owner_of, states};
 
@@ -173,13 +172,6 @@ fn count_messages(Core { store, meta, .. }: &Core) -> i64 {
     let is_counted = |topic: &str| meta.topics.contains(topic) && !meta.topics.is_system_topic(topic);
     let queues = store.queues().into_iter().filter(|queue| is_counted(queue.topic()));
     queues.map(|queue| store.offsets(&queue)).map(|(first, end)| end - first).sum()
-}
-
-/// Records that a backup of the state with this time is complete, and returns an empty body. Slaves copy the time. Blocks.
-pub fn record(time_ms: &i64, core: &Core) -> Result<Vec<u8>, Refusal> {
-    core.meta.last_backup.lock().time_ms = Some(*time_ms);
-    let is_saved = core.meta.last_backup.persist();
-    is_saved.then(Vec::new).ok_or_else(|| Refusal::system_error("config/lastBackup.json cannot be written"))
 }
 
 fn term(core: &Core) -> String {

@@ -26,6 +26,7 @@ pub(crate) enum Key {
     Quota(Subject),
     Cluster,
     Doubts,
+    LastBackup,
     Version(Item),
 }
 

@@ -1,11 +1,13 @@
 //! The operations with which a backup reads a master. Apache's broker has none.
 
 use rocketmq_auth::AuditKind;
+use rocketmq_broker_core::backup::completion;
 use rocketmq_broker_core::backup::source::{self, LogRequest};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
+use super::deferred::respond_when_written;
 use super::snapshots;
 use super::super_users::recipient_of_secrets;
 
@@ -37,8 +39,9 @@ pub(super) fn back_up_keys(call: Call<'_>) -> Handled {
     front.snapshots.page(connection, request, call.out, || source::keys(core, user))
 }
 
-pub(super) fn complete_backup(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    snapshots::read_store(core, request, out, source::record)
+pub(super) fn complete_backup(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let time_ms = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
+    completion::record(core, time_ms, request.ext.get("store"), respond_when_written(connection, request))
 }
 
 pub(super) fn refuse_unknown_part(_: Call<'_>) -> Handled {

@@ -1,6 +1,7 @@
 //! Scripted runs, each of which stages one fault. A scenario has a fixed layout and fixed steps, so
 //! it tests the same thing with any seed and after any change of the product.
 
+mod backup_times;
 mod clocks;
 mod configured_administrator;
 mod elections;
@@ -23,6 +24,7 @@ use crate::plan::Plan;
 
 /// Each has a test in `tests/seeds.rs`.
 const SCENARIOS: &[(&str, fn())] = &[
+    ("backup-times", backup_times::run),
     ("configured-administrator", configured_administrator::run),
     ("lost-response", lost_response::run),
     ("missed-deletion", missed_deletion::run),
