@@ -73,10 +73,15 @@ export function serialize(serializer: Serializer<unknown>, value: unknown, topic
 export function bodyBytes(body: MessageBody): Buffer {
   if (typeof body === 'string') return Buffer.from(body)
   if (Buffer.isBuffer(body) && body.length > 0) return body
-  if (body?.byteLength === 0) checkAttached(ArrayBuffer.isView(body) ? body.buffer : body)
-  if (Buffer.isBuffer(body)) return body
-  if (ArrayBuffer.isView(body)) return Buffer.from(body.buffer, body.byteOffset, body.byteLength)
-  if (isArrayBuffer(body)) return Buffer.from(body)
+  if (ArrayBuffer.isView(body)) {
+    // First, because a detached DataView throws when it is asked for its length.
+    checkAttached(body.buffer)
+    return Buffer.isBuffer(body) ? body : Buffer.from(body.buffer, body.byteOffset, body.byteLength)
+  }
+  if (isArrayBuffer(body)) {
+    checkAttached(body)
+    return Buffer.from(body)
+  }
   throw new InvalidArgumentError(
     `the message body must be a string, a Buffer or another view of an ArrayBuffer, not ${quoted(body)}; set the producer's option serializer for other types`
   )

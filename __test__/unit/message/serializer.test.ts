@@ -31,6 +31,12 @@ describe('a message body', () => {
     }
   })
 
+  it('is no DataView of what was transferred either', () => {
+    const view = new DataView(new ArrayBuffer(5))
+    view.buffer.transfer()
+    assert.throws(() => bodyBytes(view), { name: 'InvalidArgumentError', message: /was transferred/ })
+  })
+
   it('is nothing else without a serializer, and the error says so', () => {
     for (const wrong of [undefined, null, 7, { a: 1 }, [1], new SharedArrayBuffer(1)]) {
       // What JavaScript may pass against the types.
