@@ -41,8 +41,6 @@ impl Level {
     pub const LIMITS_LITE_GROUPS: Self = Self(8);
     /// From here on, a master revives a message of `%RETRY%<group>` into that topic.
     pub const PUTS_RETRIES_BACK: Self = Self(9);
-    /// From here on, a slave reads the time of a backup from the change log.
-    pub const LOGS_BACKUPS: Self = Self(9);
     /// That of 0.6.0, the oldest release that this one works with.
     pub const FLOOR: Self = Self(6);
     const OLDER: Self = Self(5);

@@ -80,7 +80,7 @@ mod scenario {
     }
 
     #[test]
-    fn the_next_master_has_the_time_of_a_backup_that_its_predecessor_has_confirmed() {
+    fn the_time_of_a_backup_that_a_master_has_accepted_survives_its_planned_stop() {
         run("backup-times");
     }
 

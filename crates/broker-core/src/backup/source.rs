@@ -13,6 +13,7 @@ use crate::meta::cluster::ClusterRecord;
 use crate::meta::live_config::Update;
 use crate::meta::offset_tables::Digests;
 use crate::meta::progress::Progress;
+use crate::persist::Table;
 use crate::role::snapshot::{Tables, progress};
 use crate::role::states::{owner_of, states};
 
@@ -172,6 +173,29 @@ fn count_messages(Core { store, meta, .. }: &Core) -> i64 {
     let is_counted = |topic: &str| meta.topics.contains(topic) && !meta.topics.is_system_topic(topic);
     let queues = store.queues().into_iter().filter(|queue| is_counted(queue.topic()));
     queues.map(|queue| store.offsets(&queue)).map(|(first, end)| end - first).sum()
+}
+
+/// Records that a backup of the state with this time is complete. Slaves copy the time with the master's progress.
+/// `store` is the id of the log that was copied, which the command of 0.8.0 and before does not name. Blocks.
+pub fn record(core: &Core, time_ms: i64, store: Option<&str>) -> Result<(), Refusal> {
+    // The next backup would take an emptied store with this time for one that was restored from the copy.
+    if store.is_some_and(|copied| core.meta.checkpoint.log_id().as_deref() != Some(copied)) {
+        let remark = format!("broker {} has another store now; back it up again", core.config().broker_name);
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    // Once a planned stop has passed on the progress, the next master would not learn the time. That stop may also
+    // have ended since the request passed the gate.
+    let round = core.rounds.try_begin();
+    if round.is_none() || !core.is_master() {
+        return Err(core.not_master());
+    }
+    core.meta.last_backup.lock().time_ms = Some(time_ms);
+    // The stop need not wait for the disk.
+    drop(round);
+    if !core.meta.last_backup.persist() {
+        return Err(Refusal::system_error("config/lastBackup.json cannot be written"));
+    }
+    Ok(())
 }
 
 fn term(core: &Core) -> String {

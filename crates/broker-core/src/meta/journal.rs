@@ -26,7 +26,6 @@ pub(crate) enum Key {
     Quota(Subject),
     Cluster,
     Doubts,
-    LastBackup,
     Version(Item),
 }
 

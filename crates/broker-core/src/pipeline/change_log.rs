@@ -109,8 +109,6 @@ pub(crate) enum Change {
     Cluster,
     /// All parts of the log that were written while the time was in doubt.
     Doubts(Vec<Doubt>),
-    /// The time of the last complete backup.
-    LastBackup(Option<i64>),
     /// Comes with the item's value, so that a slave never has a version before the value that it stands for.
     Version {
         item: Item,
@@ -155,7 +153,6 @@ impl Change {
             Key::Quota(subject) => Self::Quota { entry: meta.quotas.get(&subject), subject },
             Key::Cluster => Self::Cluster,
             Key::Doubts => Self::Doubts(store.doubts()),
-            Key::LastBackup => Self::LastBackup(meta.last_backup.lock().time_ms),
             Key::Version(item) => {
                 let version = meta.versions.get(&item);
                 let key = match item.clone() {

@@ -72,7 +72,6 @@ pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
                     | Change::Deletion { .. }
                     | Change::Purge { .. }
                     | Change::Doubts(_)
-                    | Change::LastBackup(_)
             );
             // Consumers commit on slaves too, where the master's records do not reach them. Such an offset would skip
             // the first messages of a new topic of this name.
@@ -160,7 +159,6 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
             store.set_doubts(doubts);
             store.save_cutoffs().map_err(store_error)?;
         }
-        Change::LastBackup(time_ms) => meta.last_backup.lock().time_ms = time_ms,
         Change::User { name } => drop(named.users.insert(name)),
         Change::Cluster => named.has_shared_state = true,
         Change::Schedule { name, schedule, creator } => {

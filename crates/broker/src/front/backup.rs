@@ -1,13 +1,11 @@
 //! The operations with which a backup reads a master. Apache's broker has none.
 
 use rocketmq_auth::AuditKind;
-use rocketmq_broker_core::backup::completion;
 use rocketmq_broker_core::backup::source::{self, LogRequest};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::Handled;
+use rocketmq_remoting::reply::{Handled, succeed};
 
 use super::context::Call;
-use super::deferred::respond_when_written;
 use super::snapshots;
 use super::super_users::recipient_of_secrets;
 
@@ -39,9 +37,10 @@ pub(super) fn back_up_keys(call: Call<'_>) -> Handled {
     front.snapshots.page(connection, request, call.out, || source::keys(core, user))
 }
 
-pub(super) fn complete_backup(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+pub(super) fn complete_backup(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let time_ms = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
-    completion::record(core, time_ms, request.ext.get("store"), respond_when_written(connection, request))
+    source::record(core, time_ms, request.ext.get("store"))?;
+    succeed(request, out, |_| ())
 }
 
 pub(super) fn refuse_unknown_part(_: Call<'_>) -> Handled {

@@ -1,4 +1,4 @@
-//! Once a master has confirmed the time of a backup, the next master has it.
+//! The time of a backup that a master has accepted survives a planned stop.
 
 use rocketmq_codec::request_code::PREPARE_HAND_OVER;
 
@@ -8,20 +8,24 @@ use crate::layout::Layout;
 use crate::plan::Plan;
 use crate::planned::await_well;
 
-/// The master dies right after each confirmation. In every second round it has passed on its progress before.
+/// The master dies once it has passed on its progress, as if the hand-over had gone on.
 pub(super) fn run() {
     let mut cluster = start_with(Plan::fixed(Layout::PLAIN), "");
-    for is_handing_over in [false, true, false, true] {
+    for is_reported_in_time in [true, false, false] {
         let master = await_well(&mut cluster);
         let mut client = client_at(&cluster, master);
         let (_, summary) = read_state(client.connection().unwrap()).unwrap();
-        if is_handing_over {
-            client.call(PREPARE_HAND_OVER, &[], &[]).unwrap();
+        if is_reported_in_time {
+            complete(client.connection().unwrap(), &summary).unwrap();
         }
-        complete(client.connection().unwrap(), &summary).unwrap();
+        client.call(PREPARE_HAND_OVER, &[], &[]).unwrap();
+        let is_accepted = is_reported_in_time || complete(client.connection().unwrap(), &summary).is_ok();
         trace!("FAULT a kill: node {master}");
         cluster.node(master).kill();
         await_well(&mut cluster);
+        if !is_accepted {
+            on_master(&cluster, |client| complete(client.connection()?, &summary));
+        }
         let shown = on_master(&cluster, |client| last_backup(client.connection()?));
         assert_eq!(shown, summary["timeMs"].to_string(), "the time of the last backup");
     }

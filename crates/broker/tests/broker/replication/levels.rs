@@ -123,19 +123,3 @@ fn a_retry_topic_is_popped_without_order_only_once_every_replica_would_revive_in
     assert!(is_in_order_beside("8", "%RETRY%A", "A"));
     assert!(!is_in_order_beside("9", "%RETRY%B", "B"));
 }
-
-#[test]
-fn the_time_of_a_backup_is_in_the_log_only_once_every_replica_can_read_it() {
-    let (_controller, master, slave) = pair("");
-    let appended_beside = |level, time_ms: i64| {
-        let announcement = [("brokerId", "2"), ("part", "address"), ("protocolLevel", level)];
-        assert_eq!(master.call(EXCHANGE_BROKER_HA_INFO, &announcement).code, SUCCESS);
-        let start = master.end();
-        let response = master.peer().call(READ_BACKUP, &[("part", "complete")], time_ms.to_string().as_bytes());
-        assert_eq!(response.code, SUCCESS, "{response:?}");
-        until("the slave has the time", || slave.fact("lastBackupTimestamp") == time_ms);
-        master.end() - start
-    };
-    let empty_record = appended_beside("8", 1);
-    assert_eq!(appended_beside("9", 2) - empty_record, r#"{"lastBackup":2}"#.len() as i64);
-}
