@@ -11,6 +11,7 @@ import { Stage } from '../../support/checks/hand-over.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { frameReader } from '../../support/frames.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
 import { portOf } from '../../support/servers/group-setup.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
@@ -133,7 +134,8 @@ async function openWithTwoMasters(t: TestContext) {
   const nameServer = await NameServer.start({ port: 0 })
   const directory = new TemporaryDirectory()
   const nameServers = [nameServer.address]
-  const startA = () => startServer({ nameServers, dataDir: directory.path, config: { brokerName: 'a' } })
+  const startA = async () =>
+    startServer({ nameServers, port: await freePort(), dataDir: directory.path, config: { brokerName: 'a' } })
   let a = await startA()
   const stage = await Stage.open(t, nameServer.address)
   const b = await startServer({ nameServers, config: { brokerName: 'b' } })
@@ -228,7 +230,14 @@ describe('a member whose queue leaves the route during a restart', { concurrency
       })
       await stage.send(['three'])
       const bodies: string[] = []
-      while (!bodies.includes('three')) bodies.push(...(await member.poll()).map(({ body }) => String(body)))
+      await until(
+        'the new message arrives',
+        async () => {
+          bodies.push(...(await member.poll()).map(({ body }) => String(body)))
+          return bodies.includes('three')
+        },
+        { retryOn: () => false }
+      )
       member.ack(one)
       assert.deepEqual(bodies, expected)
     })

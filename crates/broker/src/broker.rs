@@ -20,7 +20,7 @@ use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
 use rocketmq_log::with_causes;
 use rocketmq_remoting::task::spawn_blocking;
-use rocketmq_remoting::{ChannelOptions, Client, EventLoops, LoopProbe, Server, ServerOptions};
+use rocketmq_remoting::{ChannelOptions, Client, EventLoops, LoopProbe, Port, Server, ServerOptions};
 
 use crate::cluster::master_location::MasterLocation;
 use crate::cluster::node::Node;
@@ -36,6 +36,7 @@ use crate::grpc::{Grpc, GrpcServer, advertisement};
 use crate::listener::Listener;
 use crate::metrics_server::serve_metrics;
 use crate::outgoing::Outgoing;
+use crate::ports::{bind_main, vip_address};
 use crate::security::{Certificates, Security};
 use crate::tasks::Tasks;
 
@@ -161,9 +162,9 @@ impl Broker {
             outgoing,
             certificates,
         );
-        let listen = |address| {
-            Server::bind_with(
-                address,
+        let accept_on = |port| {
+            Server::start(
+                port,
                 ServerOptions::with_idle_of_at_least(config.channel_expired_timeout),
                 Some(Arc::clone(&admission)),
                 Arc::clone(&front),
@@ -172,7 +173,9 @@ impl Broker {
             )
         };
         let address = SocketAddr::new(config.bind_address, config.listen_port);
-        let server = listen(address).map_err(|source| BrokerError::Bind { address, source })?;
+        let not_bound = |source| BrokerError::Bind { address, source };
+        let (main_port, chosen_vip_port) = bind_main(address).map_err(not_bound)?;
+        let server = accept_on(main_port).map_err(not_bound)?;
         let local_address = server.local_addr();
         let bind_grpc = |port| Listener::bind(SocketAddr::new(config.bind_address, port), loops);
         let grpc_listener = config.grpc_port.map(bind_grpc).transpose()?;
@@ -180,10 +183,8 @@ impl Broker {
         first.inspect(|first| cluster::join(core, first.runtime.core()));
         let mut servers = vec![server];
         if let Some(address) = vip_address(local_address) {
-            match listen(address) {
+            match chosen_vip_port.unwrap_or_else(|| Port::bind(address)).and_then(accept_on) {
                 Ok(server) => servers.push(server),
-                // The port next to an ephemeral one may be in use by any process.
-                Err(_) if config.listen_port == 0 => {}
                 Err(error) => {
                     config.events.emit(BrokerEvent::VipPortNotListenedOn { address, cause: error.to_string() })
                 }
@@ -446,11 +447,4 @@ fn start_metrics(
         serve_metrics(listener, Arc::clone(core), front.name_server_client.clone(), front.certificates.clone()),
     );
     Ok(Some(address))
-}
-
-/// Where clients up to 4.5.0 send to by default, and Apache's slaves of any version: two ports below the broker's
-/// (`MixAll#brokerVIPChannel`, `BrokerController#initializeRemotingServer`). `None` when there is no such port.
-fn vip_address(address: SocketAddr) -> Option<SocketAddr> {
-    let port = address.port().checked_sub(2).filter(|port| *port > 0)?;
-    Some(SocketAddr::new(address.ip(), port))
 }

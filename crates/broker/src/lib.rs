@@ -14,6 +14,7 @@ mod identity;
 mod listener;
 mod metrics_server;
 mod outgoing;
+mod ports;
 mod security;
 mod tasks;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use rocketmq_codec::{Command, response_code};
-use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{
     Handled, Refusal, Written, field, succeed, succeed_empty, succeed_when, succeed_with_body, succeed_with_json,
 };
 use rocketmq_remoting::task::spawn_blocking;
+use rocketmq_remoting::{Connection, Port};
 
 use crate::NameServerConfig;
 use crate::processor::NameServerService;
@@ -70,7 +70,7 @@ impl NameServerService {
             ("configBlackList", BLACK_LIST.join(";")),
             ("enableControllerInNamesrv", self.controller.is_some().to_string()),
             ("serverChannelMaxIdleTimeSeconds", server.max_idle.as_secs().to_string()),
-            ("serverSocketBacklog", server.backlog.to_string()),
+            ("serverSocketBacklog", Port::BACKLOG.to_string()),
         ];
         let mut text: String = configured.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
         text.extend(FIXED_SETTINGS.split(' ').flat_map(|setting| [setting, "\n"]));

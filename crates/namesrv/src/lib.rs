@@ -30,7 +30,7 @@ use rocketmq_controller::{Controller, ControllerError};
 pub use rocketmq_controller::{ControllerConfig, Event, Time as ControllerTime};
 use rocketmq_env::panics::injection_point;
 use rocketmq_env::{Clock, Fs, OsFs, sleep};
-use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Server, ServerOptions, TlsClient};
+use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Port, Server, ServerOptions, TlsClient};
 use tokio::sync::watch;
 
 use gate::Gate;
@@ -191,9 +191,11 @@ impl NameServer {
         }
         let service = NameServerService::new(config, stored, gate, controller, Arc::clone(&clock));
         let outside = bind_outside(&service, &admission, loops)?;
-        let server =
-            Server::bind_with(address, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))
-                .map_err(|source| NameServerError::Bind { address, source })?;
+        let server = Port::bind(address)
+            .and_then(|port| {
+                Server::start(port, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))
+            })
+            .map_err(|source| NameServerError::Bind { address, source })?;
         let (stop, mut stopped) = watch::channel(false);
         let (scan_clock, scanned) = (Arc::clone(&clock), Arc::clone(&service));
         loops.spawn(async move {
@@ -277,7 +279,8 @@ fn bind_outside(
     let address = SocketAddr::new(service.config.listen.ip(), port);
     let outside = Arc::new(OutsideService(Arc::clone(service)));
     let clock = Arc::clone(&service.clock);
-    Server::bind_with(address, service.config.server, Some(Arc::clone(admission)), outside, loops, clock)
+    Port::bind(address)
+        .and_then(|port| Server::start(port, service.config.server, Some(Arc::clone(admission)), outside, loops, clock))
         .map(Some)
         .map_err(|source| NameServerError::Bind { address, source })
 }

@@ -11,7 +11,7 @@ use rocketmq_env::Fs;
 
 use crate::tls::{Expiries, TlsServer};
 
-/// Shared by all ports of a server, see [`Server::bind_with`](crate::Server::bind_with).
+/// Shared by all ports of a server, see [`Server::start`](crate::Server::start).
 pub struct Admission {
     pub(crate) tls: TlsServer,
     pub(crate) limits: PreAuthLimits,

@@ -11,7 +11,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_env::panics::{catch_async, injection_point};
 use rocketmq_env::{Clock, Descriptor, explain_open, sleep};
-use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 
@@ -20,6 +19,7 @@ use crate::admission::Admission;
 use crate::close::CloseKind;
 use crate::connection::{Connection, Limits, Service, uptime_ms};
 use crate::event_loops::EventLoops;
+use crate::port::Port;
 use crate::reception::Reception;
 
 /// [`Limits::busy_poll`] of servers. It is just long enough for the next request of a sender that waits for each
@@ -33,8 +33,6 @@ pub struct ServerOptions {
     pub limits: Limits,
     /// A connection that is idle for this long is closed. Default 120 s, as Apache's `serverChannelMaxIdleTimeSeconds`.
     pub max_idle: Duration,
-    /// Length of the kernel's queue of connections not accepted yet. Default 1,024, as `serverSocketBacklog`.
-    pub backlog: i32,
 }
 
 impl Default for ServerOptions {
@@ -42,7 +40,7 @@ impl Default for ServerOptions {
         // With a single CPU, polling would starve a local peer.
         let busy_poll = if EventLoops::default_count() > 1 { BUSY_POLL } else { Duration::ZERO };
         let limits = Limits { busy_poll, ..Limits::default() };
-        Self { limits, max_idle: Duration::from_secs(120), backlog: 1024 }
+        Self { limits, max_idle: Duration::from_secs(120) }
     }
 }
 
@@ -108,28 +106,19 @@ impl Server {
         loops: &Arc<EventLoops>,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Server> {
-        Self::bind_with(address, options, None, service, loops, clock)
+        Self::start(Port::bind(address)?, options, None, service, loops, clock)
     }
 
-    /// As [`Server::bind`], with the TLS and the limits of `admission`.
-    pub fn bind_with<S: Service>(
-        address: SocketAddr,
+    /// Accepts the connections of `port`, with the TLS and the limits of `admission`.
+    pub fn start<S: Service>(
+        port: Port,
         options: ServerOptions,
         admission: Option<Arc<Admission>>,
         service: Arc<S>,
         loops: &Arc<EventLoops>,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Server> {
-        let socket =
-            Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP)).map_err(explain_open)?;
-        // On Windows SO_REUSEADDR would let a second process take the port.
-        #[cfg(not(windows))]
-        socket.set_reuse_address(true)?;
-        socket.bind(&address.into())?;
-        socket.listen(options.backlog)?;
-        socket.set_nonblocking(true)?;
-        let listener: std::net::TcpListener = socket.into();
-        let local = listener.local_addr()?;
+        let local = port.address();
         let shared = Arc::new(Shared {
             connections: Mutex::default(),
             emptied: Notify::new(),
@@ -144,7 +133,7 @@ impl Server {
         let accept_clock = Arc::clone(&clock);
         let listener = {
             let _in_runtime = loops.first().enter();
-            TcpListener::from_std(listener)?
+            TcpListener::from_std(port.listener)?
         };
         loops.spawn(async move {
             // The fault domain reports a panic, and the shutdown that follows must not wait for this task.

@@ -12,7 +12,9 @@ use parking_lot::Mutex;
 use rocketmq_auth::{AuditLog, SecurityConfig, SecurityError};
 use rocketmq_codec::{Command, FrameWriter, Head, SerializeType, frame_length};
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock, VirtualClock};
-use rocketmq_remoting::{Admission, Burst, Connection, EventLoops, Limits, Server, ServerOptions, Service, Trust};
+use rocketmq_remoting::{
+    Admission, Burst, Connection, EventLoops, Limits, Port, Server, ServerOptions, Service, Trust,
+};
 
 /// Answers every request with its own body, as often as its code says. The body `login` authenticates the connection.
 #[derive(Default)]
@@ -102,7 +104,9 @@ fn start_with(options: ServerOptions, admission: Option<Arc<Admission>>, clock: 
     let loops = EventLoops::new(2, "test").unwrap();
     let echo = Arc::new(Echo::default());
     let address = crate::ports::free_address();
-    let server = Server::bind_with(address, options, admission, Arc::clone(&echo), &loops, Arc::clone(&clock)).unwrap();
+    let server =
+        Server::start(Port::bind(address).unwrap(), options, admission, Arc::clone(&echo), &loops, Arc::clone(&clock))
+            .unwrap();
     Fixture { server, echo, loops, clock }
 }
 
@@ -153,7 +157,7 @@ fn a_port_uses_all_loops_although_each_client_first_connects_to_another() {
     let broker = started();
     let (address, options) = (crate::ports::free_address(), ServerOptions::default());
     let (echo, clock) = (Arc::new(Echo::default()), Arc::clone(&broker.clock));
-    let name_server = Server::bind_with(address, options, None, echo, &broker.loops, clock).unwrap();
+    let name_server = Server::start(Port::bind(address).unwrap(), options, None, echo, &broker.loops, clock).unwrap();
     for address in [name_server.local_addr(), broker.server.local_addr()].repeat(2) {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(&request(1, 1, b"")).unwrap();
