@@ -11,6 +11,7 @@ import { Admin, type Server, startCluster, startServer } from '../../../ts/index
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 
@@ -115,9 +116,7 @@ describe('doctor', () => {
 describe('config --set', () => {
   it('needs no name server for a broker that is named by its address', async () => {
     await using server = await startServer()
-    const gone = await startServer()
-    const nowhere = gone.nameServerAddress
-    await gone.shutdown()
+    const nowhere = `127.0.0.1:${await freePort()}`
     const { stderr } = await succeeds([
       'config',
       '-b',

@@ -8,6 +8,7 @@ import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
 import { Cli, cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
+import { freePort } from '../../support/ports.js'
 import { FROM_FIRST, next } from '../../support/servers/group-setup.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { env } from '../../support/servers/secured-site.js'
@@ -56,7 +57,7 @@ describe('a tunnel to a single server', onLinux, () => {
 
   it('is not suggested once the broker has been reached', async () => {
     await using nameServer = await NameServer.start({ port: 0 })
-    await using server = await startServer({ nameServers: [nameServer.address] })
+    await using server = await startServer({ nameServers: [nameServer.address], port: await freePort() })
     await using producer = await startProducer(server, ONCE)
     await producer.send(MESSAGE)
     await server.shutdown()
