@@ -10,8 +10,8 @@ const MAX_ATTEMPTS: usize = 100;
 
 /// Binds the main port. For port 0 it chooses one whose VIP port is free too, and also returns that.
 ///
-/// The kernel does not give out the port of a server that has just stopped, because that server's clients still
-/// connect to it. The VIP channel must not take such a port either: it would store their messages in this broker.
+/// Linux does not give out the port of a stopped server while it remembers a connection there. The VIP channel must not
+/// take such a port either: that server's clients still connect to it, and this broker would store their messages.
 pub(crate) fn bind_main(address: SocketAddr) -> io::Result<(Port, Option<io::Result<Port>>)> {
     if address.port() != 0 {
         return Ok((Port::bind(address)?, None));
