@@ -37,7 +37,8 @@ pub(crate) fn vip_address(address: SocketAddr) -> Option<SocketAddr> {
 }
 
 // Other systems may give out the port of a stopped server themselves.
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::collections::HashMap;
     use std::net::{IpAddr, Ipv4Addr, TcpListener, TcpStream};

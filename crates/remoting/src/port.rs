@@ -57,7 +57,8 @@ fn allow_restart(socket: &Socket) -> io::Result<()> {
 }
 
 // Other systems have other rules for the port of a stopped server.
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::net::TcpStream;
 
