@@ -6,7 +6,7 @@ import { open as openFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { listBrokers } from '../../../ts/console/brokers.js'
-import { type Admin, VirtualClock, startServer } from '../../../ts/index.js'
+import { type Admin, MessageQueue, VirtualClock, startServer } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
 import { Cli, cli, spawnCli, succeeds } from '../../support/cli.js'
@@ -279,10 +279,15 @@ describe('a backup', { concurrency: 2 }, () => {
   it('of all replica groups makes a new cluster at other addresses, from one node', async () => {
     await using first = await (await Site.plan({ groups: 2 })).start()
     await first.admin.apply({ topics: { [topic]: { queues: 2 } } })
-    const sent = numbered('m', 20)
+    const sent = { 'broker-a': numbered('a', 10), 'broker-b': numbered('b', 10) }
     {
       await using producer = await startProducer(first, { sendMsgTimeout: 20_000 })
-      await sendTexts(producer, topic, sent)
+      // A send without a queue would go to the other group while a master moves to its preferred node.
+      for (const [brokerName, texts] of Object.entries(sent)) {
+        for (const [index, body] of texts.entries()) {
+          await producer.send({ topic, body }, new MessageQueue(topic, brokerName, index % 2))
+        }
+      }
     }
     await using second = await Site.plan({ groups: 2 })
     const backup = second.path('backup')
@@ -296,16 +301,10 @@ describe('a backup', { concurrency: 2 }, () => {
     const { stdout } = await succeeds(['restore', backup, '--data', second.nodes[2]!.dataDir])
     assert.match(stdout, /--replica-groups 2/)
     await second.start()
-    assert.deepEqual(await bodiesIn(second.admin, topic), sent)
+    assert.deepEqual(await bodiesIn(second.admin, topic), Object.values(sent).flat())
 
     await succeeds(['restore', backup, '--data', second.path('alone'), '--broker', 'broker-b'])
     await using alone = await open({ dataDir: second.path('alone') })
-    // A send that is retried changes its broker, so the share is not always half.
-    const queues = (await second.admin.topics.stats(topic)).queues.filter(
-      ({ queue }) => queue.brokerName === 'broker-b'
-    )
-    const share = queues.reduce((sum, { maxOffset }) => sum + maxOffset.toNumber(), 0)
-    assert.ok(share > 0 && share < sent.length, `${share}`)
-    assert.equal((await bodiesIn(alone.admin, topic)).length, share)
+    assert.deepEqual(await bodiesIn(alone.admin, topic), sent['broker-b'])
   })
 })
