@@ -305,6 +305,11 @@ describe('a backup', { concurrency: 2 }, () => {
 
     await succeeds(['restore', backup, '--data', second.path('alone'), '--broker', 'broker-b'])
     await using alone = await open({ dataDir: second.path('alone') })
+    const queues = (await second.admin.topics.stats(topic)).queues.filter(
+      ({ queue }) => queue.brokerName === 'broker-b'
+    )
+    const share = queues.reduce((sum, { maxOffset }) => sum + maxOffset.toNumber(), 0)
+    assert.equal(share, sent['broker-b'].length)
     assert.deepEqual(await bodiesIn(alone.admin, topic), sent['broker-b'])
   })
 })
