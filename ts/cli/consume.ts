@@ -35,7 +35,7 @@ export function consumeCommand(terminal: Terminal): Command {
     .requiredOption('-t, --topic <topic>', 'topic to read')
     .option('-g, --group <group>', 'consumer group', CONSUME_GROUP)
     .option('--tags <expression>', 'only these tags: "A || B", or "*" for all', '*')
-    .option('--from-first', 'start at the oldest message if the group is new')
+    .option('--from-first', 'start at the oldest message if the group is new, as --post does')
     .option('--count <n>', 'stop after this many messages', whole(1, Number.MAX_SAFE_INTEGER))
     .option('--json', 'print each message with its metadata as a line of JSON')
   return addPostOptions(command)
@@ -56,7 +56,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     namesrvAddr: options.nameServer,
     consumerGroup: options.group,
     ...connectionOf(options, terminal.env),
-    consumeFromWhere: options.fromFirst ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
+    ...(options.fromFirst && { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' }),
     ...pusher?.consumerOptions,
     onError: (error, doing, failed) => {
       const isRefusal = error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION

@@ -35,16 +35,19 @@ function pull(assigns: boolean): Kind {
   }
 }
 
+/** The default of the kinds that pull. */
+const FROM_LAST = { consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' } as const
+
 export const KINDS: Record<string, Kind> = {
   concurrent: push({}),
   orderly: push({}, true),
   broadcasting: push({ messageModel: 'BROADCASTING' }),
   ownStore: push({ offsetStore: { readOffset: () => undefined, persist: () => undefined } }),
-  pop: push({ consumeMode: 'POP' }),
+  pop: (options, registry) => push({ consumeMode: 'POP' })({ ...FROM_LAST, ...options }, registry),
   litePull: pull(false),
   assigned: pull(true),
   simple({ localOffsetStoreDir: _directory, ...options }, registry) {
-    const consumer = new SimpleConsumer({ ...options, consumeFromWhere: undefined }, registry)
+    const consumer = new SimpleConsumer({ ...options, ...FROM_LAST }, registry)
     return {
       consumer,
       subscribe: topic => consumer.subscribe(topic),

@@ -10,11 +10,12 @@ import {
   groupConfig,
   isGroupOfUser
 } from '../groups/group-settings.js'
+import { hasBegun, withoutDeclaredTopics } from '../groups/group-start.js'
 import { topicAttributeChanges } from '../groups/group-topic-settings.js'
 import { liteAttributeChanges } from '../groups/lite-group-settings.js'
 import { type Path, checkAt, mistake } from './paths.js'
 import { type SettingsByBroker, describePerBroker, planPerBroker, readPerBroker } from './per-broker.js'
-import { type Entry, type Step, type Survey, withoutDefaults } from './section.js'
+import { type Entry, type Step, type Survey, unlessNotFound, withoutDefaults } from './section.js'
 import { type FieldType, type Fields, fieldsAt, isAbsent } from './shape.js'
 import type { Declared, GroupDeclaration } from './types.js'
 
@@ -38,7 +39,7 @@ export function groupEntry(path: Path, name: string, given: unknown): Entry {
   }
   const plan = async (survey: Survey): Promise<Step[]> => {
     const [{ groups, requests }, { signal }] = [survey.admin, survey.where]
-    const present = await settingsByBrokerOf(survey, name)
+    const present = await withBegunTopics(survey, name, wanted, await settingsByBrokerOf(survey, name))
     checkLite(path, name, wanted, present)
     return planPerBroker(
       survey,
@@ -92,6 +93,26 @@ async function settingsByBrokerOf(survey: Survey, group: string): Promise<Settin
     if (found !== undefined) byBroker.set(brokerName, flatten(groupConfig(found)))
   }
   return byBroker
+}
+
+/** Apache's broker does not keep the setting `topics`. It counts as set there once the group has begun in them all. */
+async function withBegunTopics(
+  survey: Survey,
+  group: string,
+  { topics = [] }: GroupDeclaration,
+  present: SettingsByBroker
+): Promise<SettingsByBroker> {
+  const { requests } = survey.admin
+  const unset = [...present].filter(([, settings]) => (settings as GroupDeclaration).topics?.length === 0)
+  if (topics.length === 0 || unset.length === 0) return present
+  const brokers = await survey.brokers(unset.map(([brokerName]) => brokerName))
+  const lacking = await withoutDeclaredTopics(requests, group, brokers, survey.where)
+  if (lacking.length === 0) return present
+  for (const topic of topics) {
+    if ((await unlessNotFound(hasBegun(requests, group, topic, survey.where))) !== true) return present
+  }
+  const begun = lacking.map(({ brokerName }) => [brokerName, { ...present.get(brokerName), topics }] as const)
+  return new Map([...present, ...begun])
 }
 
 /** An update writes all settings of a group, so it reads them again: those of the plan may be out of date. */

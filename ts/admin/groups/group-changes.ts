@@ -5,6 +5,7 @@ import type { GroupLimitSettings } from './group-limit-settings.js'
 import { limitAttributeChanges, setsLimit } from './group-limit-settings.js'
 import type { GroupSettings } from './group-settings.js'
 import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings } from './group-settings.js'
+import { DECLARED_NOW, declarationFor, findStarts, storeStarts, withoutDeclaredTopics } from './group-start.js'
 import type { GroupTopicSettings } from './group-topic-settings.js'
 import { topicAttributeChanges } from './group-topic-settings.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
@@ -20,8 +21,6 @@ type AllGroupSettings = GroupSettings & GroupLimitSettings & GroupTopicSettings 
 export interface NewGroup {
   readonly name: string
   readonly settings: AllGroupSettings
-  /** Of the request. */
-  readonly body: object
 }
 
 /** The given settings that brokers keep as fields of a group. @throws InvalidArgumentError */
@@ -57,31 +56,48 @@ export function attributeChanges(
 
 /** @throws InvalidArgumentError if the name or a setting is invalid */
 export function newGroup(name: string, settings: AllGroupSettings): NewGroup {
-  const attributes = attributeChanges(checkedGroup(name), settings)
+  const group = { name: checkedGroup(name), settings }
+  bodyOf(group)
+  return group
+}
+
+/** @throws InvalidArgumentError */
+function bodyOf({ name, settings }: NewGroup): object {
+  const attributes = attributeChanges(name, settings)
   // Apache's SDKs keep the order of a lite topic only in an orderly group.
   const lite = settings.liteParent !== undefined && { consumeMessageOrderly: true }
-  return {
-    name,
-    settings,
-    body: { ...GROUP_DEFAULTS, ...lite, ...fieldChanges(settings), attributes, groupName: name }
-  }
+  return { ...GROUP_DEFAULTS, ...lite, ...fieldChanges(settings), attributes, groupName: name }
+}
+
+/** The settings for a broker that cannot keep declared topics. */
+export function withoutTopics({ topics: _topics, ...others }: AllGroupSettings): AllGroupSettings {
+  return others
 }
 
 /** It would overwrite an existing group, so the caller has looked for it on these brokers first. */
 export async function createGroup(
   requests: AdminRequests,
-  { name, settings, body }: NewGroup,
+  { name, settings }: NewGroup,
   brokers: readonly BrokerAt[],
   options: AdminCallOptions
 ): Promise<void> {
   checkSupported(requests, brokers, settings)
   if (setsLimit(settings)) await checkHasLimits(requests, name, brokers, options)
   if (settings.liteParent !== undefined) await checkParent(requests, settings.liteParent, options)
+  const { topics = [] } = settings
+  const declaration = await declarationFor(requests, name, brokers, options)
+  const lacking = topics.length === 0 ? [] : await withoutDeclaredTopics(requests, name, brokers, options)
+  const isNew = declaration === DECLARED_NOW
+  const starts = await findStarts(requests, { group: name, topics, isNew }, lacking, options)
   await Promise.all(
-    brokers.map(broker =>
-      requests.onMaster(broker, options, ({ address }) => putGroup(requests, address, body, options))
-    )
+    brokers.map(broker => {
+      const body = bodyOf({ name, settings: lacking.includes(broker) ? withoutTopics(settings) : settings })
+      return requests.onMaster(broker, options, ({ address }) =>
+        putGroup(requests, address, { ...body, declaration }, options)
+      )
+    })
   )
+  await storeStarts(requests, name, starts, options)
 }
 
 export function checkSupported(
@@ -89,8 +105,6 @@ export function checkSupported(
   brokers: readonly BrokerAt[],
   settings: AllGroupSettings
 ): void {
-  // Apache's 4.x would ignore the attribute. Other brokers that do not know it refuse it.
-  if (settings.topics?.length) requests.require5x(brokers, 'group setting topics')
   for (const name of ['consumeMessageOrderly', 'consumeTimeoutMinute'] as const) {
     if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
       requests.require5x(brokers, `group setting ${name}`)

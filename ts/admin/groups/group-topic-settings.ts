@@ -4,9 +4,9 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
 /** The topics that a group is going to read. */
 export interface GroupTopicSettings {
   /**
-   * The broker's lag metrics cover these topics even before a member has run, so that an autoscaler can start the first
-   * one. They do not limit what members may subscribe to. An empty list removes the setting. Only this package's broker
-   * has it, and not for lite groups.
+   * The group gets its offsets in these topics at once, so it has a lag there before its first member has run. They do
+   * not limit what members may subscribe to. An empty list removes the setting. A lite group
+   * cannot have it. Apache's broker stores only the offsets, so there the topics have to exist.
    *
    * @default none
    */

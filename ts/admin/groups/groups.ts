@@ -9,7 +9,8 @@ import {
   createGroup,
   fieldChanges,
   newGroup,
-  putGroup
+  putGroup,
+  withoutTopics
 } from './group-changes.js'
 import { type FindOptions, GROUP_FINDER, GROUP_TABLE, readGroupOrAll } from './group-finder.js'
 import type { GroupLimitSettings } from './group-limit-settings.js'
@@ -18,6 +19,7 @@ import type { GroupMembers, GroupSubscription } from './group-members.js'
 import { readMembers, subscriptionOf } from './group-members.js'
 import type { GroupConfig, GroupSettings } from './group-settings.js'
 import { checkedGroup, groupConfig, isGroupOfUser } from './group-settings.js'
+import { findStarts, storeStarts, withoutDeclaredTopics } from './group-start.js'
 import type { GroupTopicSettings } from './group-topic-settings.js'
 import type { GroupLag, QueueTimeSpan } from './lag.js'
 import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
@@ -75,10 +77,12 @@ export class GroupAdmin {
   }
 
   /**
-   * Creates a group on the selected brokers.
+   * Creates a group on the selected brokers. It gets every message that is sent from now on, however late its first
+   * member starts. On Apache's broker that holds for its `topics`.
    *
    * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the group exists on one of
    *   the brokers; nothing is changed
+   * @throws RouteError on Apache's broker if one of `topics` does not exist
    * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
    * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group while a node runs an
    *   earlier release
@@ -102,7 +106,7 @@ export class GroupAdmin {
   }
 
   /**
-   * Changes only the given settings, on the selected brokers.
+   * Changes only the given settings, on the selected brokers. It never moves the group.
    *
    * @param where @default all brokers that have the group
    * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
@@ -124,27 +128,25 @@ export class GroupAdmin {
       })
     }
     checkSupported(this.#requests, brokers, settings)
-    const attributes = present.map(
-      config => config && attributeChanges(group, settings, config.textEntries('attributes'))
-    )
-    if (setsLimit(settings))
-      await checkHasLimits(
-        this.#requests,
-        group,
-        brokers.filter(broker => !missing.includes(broker)),
-        where
-      )
+    for (const config of present) if (config) attributeChanges(group, settings, config.textEntries('attributes'))
+    const having = brokers.filter(broker => !missing.includes(broker))
+    if (setsLimit(settings)) await checkHasLimits(this.#requests, group, having, where)
+    const { topics = [] } = settings
+    const lacking = topics.length === 0 ? [] : await withoutDeclaredTopics(this.#requests, group, having, where)
+    const starts = await findStarts(this.#requests, { group, topics, isNew: false }, lacking, where)
     await Promise.all(
       brokers.map((broker, at) =>
         this.#requests.onMaster(broker, where, async ({ address }, isRepeat) => {
           // The next master may have the change already, and would refuse to remove an attribute again.
           const config = isRepeat ? await this.#find(group, address, { signal: where.signal }) : present[at]
           if (config === undefined) return
-          const open = isRepeat ? attributeChanges(group, settings, config.textEntries('attributes')) : attributes[at]
-          await putGroup(this.#requests, address, { ...config.members, ...changes, attributes: open }, where)
+          const kept = lacking.includes(broker) ? withoutTopics(settings) : settings
+          const attributes = attributeChanges(group, kept, config.textEntries('attributes'))
+          await putGroup(this.#requests, address, { ...config.members, ...changes, attributes }, where)
         })
       )
     )
+    await storeStarts(this.#requests, group, starts, where)
   }
 
   /**

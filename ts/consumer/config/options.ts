@@ -62,9 +62,10 @@ const OWN_OPTIONS = {
    */
   invisibleTimeMs: int(30_000, 1_000, MAX_INVISIBLE_TIME_MS),
   /**
-   * Where a new group starts in each queue: at the end, at the beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time
-   * (`'CONSUME_FROM_TIMESTAMP'`). Ignored once the group has an offset in any queue of the topic.
-   * @default 'CONSUME_FROM_LAST_OFFSET'
+   * Where a new group starts in each queue: at its declaration or else at the end (`'CONSUME_FROM_LAST_OFFSET'`), at the
+   * beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time (`'CONSUME_FROM_TIMESTAMP'`). Ignored once a member has
+   * started in the topic.
+   * @default 'CONSUME_FROM_LAST_OFFSET', and 'CONSUME_FROM_FIRST_OFFSET' in POP mode
    */
   consumeFromWhere: oneOf(
     [
@@ -260,7 +261,10 @@ export function readPushConsumerOptions(given: PushConsumerOptions): PushConsume
   // With `pullInterval`, the size of a pull is the application's rate limit.
   const mayGrow = given.pullBatchSize === undefined && config.pullInterval === 0
   const catchUpBatchSize = mayGrow ? CATCH_UP_BATCH_SIZE : undefined
-  return resolveGroupOptions({ ...withTimeout(config, given), catchUpBatchSize })
+  // A job queue runs all of its jobs, also those that were added before its first worker.
+  const startsAtFirst = config.consumeMode === 'POP' && given.consumeFromWhere === undefined
+  const consumeFromWhere = startsAtFirst ? ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET : config.consumeFromWhere
+  return resolveGroupOptions({ ...withTimeout(config, given), catchUpBatchSize, consumeFromWhere })
 }
 
 type Timeouts = Pick<PushConsumerConfig, 'consumeTimeout' | 'consumeTimeoutMs'>

@@ -20,8 +20,9 @@ const OWN_OPTIONS = {
    */
   messageModel: PUSH_CONSUMER_OPTIONS.messageModel,
   /**
-   * Where a new group starts in each queue: at the end, at the beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time
-   * (`'CONSUME_FROM_TIMESTAMP'`). Ignored once the group has an offset in any queue of the topic.
+   * Where a new group starts in each queue: at its declaration or else at the end (`'CONSUME_FROM_LAST_OFFSET'`), at the
+   * beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time (`'CONSUME_FROM_TIMESTAMP'`). Ignored once a member has
+   * started in the topic.
    * @default 'CONSUME_FROM_LAST_OFFSET'
    */
   consumeFromWhere: PUSH_CONSUMER_OPTIONS.consumeFromWhere,

@@ -11,12 +11,13 @@ const OWN_OPTIONS = {
   /** The consumer group. Its members share the messages, and must have the same subscriptions. Required. */
   consumerGroup: PUSH_CONSUMER_OPTIONS.consumerGroup,
   /**
-   * Where a new group starts: near the end of each queue, or at its beginning (`'CONSUME_FROM_FIRST_OFFSET'`).
-   * @default 'CONSUME_FROM_LAST_OFFSET'
+   * Where a new group starts: at the first message, or with `'CONSUME_FROM_LAST_OFFSET'` at its declaration, or else
+   * near the end of each queue.
+   * @default 'CONSUME_FROM_FIRST_OFFSET'
    */
   consumeFromWhere: oneOf(
     [ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET, ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET],
-    ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET
+    ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET
   ),
   /**
    * How long a received message is hidden from the group, in milliseconds, from 1000 to 43200000 (12 hours). It is

@@ -109,8 +109,7 @@ class Member {
       ...caller.options,
       // A client has one member of a group, and a broker refuses its whole heartbeat for one forbidden group.
       instanceName: MEMBER_PREFIX + randomUUID(),
-      consumerGroup: place.group,
-      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
+      consumerGroup: place.group
     })
     let polls: Polls
     const membership: Membership = new Membership('gateway', config, clientRegistry, {

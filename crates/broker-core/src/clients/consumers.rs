@@ -539,9 +539,9 @@ impl ConsumerManager {
         self.groups.read().get(group).map(|info| info.members().cloned().collect()).unwrap_or_default()
     }
 
-    /// Whether the group is connected and starts new queues at a point in time.
-    pub(crate) fn starts_at_timestamp(&self, group: &str) -> bool {
-        self.groups.read().get(group).is_some_and(|info| info.consume_from_where == Some(ConsumeFromWhere::Timestamp))
+    /// Where a connected group wants to start in a queue without an offset.
+    pub(crate) fn consume_from_where(&self, group: &str) -> Option<ConsumeFromWhere> {
+        self.groups.read().get(group)?.consume_from_where
     }
 
     /// Whether the group is connected and broadcasting.

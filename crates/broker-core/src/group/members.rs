@@ -24,6 +24,9 @@ impl Groups {
         if !meta.groups.is_copy() {
             meta.topics.ensure(&names::retry_topic(group), config.retry_queue_nums, is_order, flags)?;
         }
+        if config.declaration.is_some() && meta.is_master() {
+            self.take_up_start(data)?;
+        }
         let change = self.clients.consumers.register(data, client, without_sub);
         self.forget_deleted_topics(group);
         // They would take messages that nobody gets.

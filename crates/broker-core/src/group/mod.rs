@@ -23,6 +23,7 @@ mod rate_window;
 pub(crate) mod retries;
 mod returns;
 pub(crate) mod skips;
+pub(crate) mod start;
 pub(crate) mod stranded;
 
 use std::sync::Arc;

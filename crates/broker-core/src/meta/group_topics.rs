@@ -1,5 +1,5 @@
-//! The attribute in which a group declares the topics that it reads, so that it has a lag before its first member has
-//! run. Apache's broker does not have it.
+//! The attribute in which a group declares the topics that it reads, so that it has offsets there before its first
+//! member has run. Apache's broker does not have it.
 
 use std::collections::BTreeMap;
 

@@ -10,9 +10,9 @@ use rocketmq_codec::body::{DataVersion, SubscriptionGroupConfig, SubscriptionGro
 use rocketmq_codec::json;
 use serde::Serialize;
 
-use super::attributes;
 use super::journal::{Journal, Key};
 use super::lite::LiteGroup;
+use super::{attributes, group_topics};
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::names;
@@ -138,6 +138,14 @@ impl SubscriptionGroupManager {
 
     pub(crate) fn names(&self) -> Vec<String> {
         self.table.read().keys().cloned().collect()
+    }
+
+    /// The declared groups that name a topic for which `is_wanted` holds.
+    pub(crate) fn declaring(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<SubscriptionGroupConfig>> {
+        let declares = |config: &&Arc<SubscriptionGroupConfig>| {
+            config.declaration.is_some() && group_topics::of(&config.attributes).any(&is_wanted)
+        };
+        self.table.read().values().filter(declares).cloned().collect()
     }
 
     /// Each lite group with its parent.

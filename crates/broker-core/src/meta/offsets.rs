@@ -205,6 +205,28 @@ impl ConsumerOffsetManager {
         (standing != Standing::Replaced).then_some(is_stored)
     }
 
+    /// Stores the first offsets of a group on a topic, unless it has any by now. See [`commit_in`](Self::commit_in)
+    /// for `exist`.
+    pub(crate) fn begin(&self, group: &str, topic: &str, offsets: &Offsets, exist: impl FnOnce() -> bool) {
+        let mut table = self.table.lock();
+        if table.groups.get(group).is_some_and(|topics| topics.contains_key(topic)) || !exist() {
+            return;
+        }
+        for (queue_id, offset) in offsets {
+            self.set(&mut table, group, topic, *queue_id, *offset);
+        }
+    }
+
+    /// Removes one offset, and returns it.
+    pub(crate) fn remove_offset(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+        let mut table = self.table.lock();
+        let offset = put(&mut table.groups, group, topic, queue_id, None)?;
+        table.mark_stale(group, topic);
+        self.note(group, topic, queue_id);
+        self.dirty.store(true, Ordering::Release);
+        Some(offset)
+    }
+
     /// Begins a generation for a queue's new owner.
     pub(crate) fn take_queue(&self, group: &str, topic: &str, queue_id: i32) -> i64 {
         let (mut table, now_ms) = (self.table.lock(), self.file.now_ms());

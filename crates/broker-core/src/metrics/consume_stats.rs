@@ -118,7 +118,7 @@ fn consume_stats(
         stats.offset_table.insert(core.meta.queue_key(topic.name(), 0), wrapper);
     }
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums).filter(|_| lite.is_none()) {
-        let committed = core.meta.offsets.backlog_start(group, topic.name(), queue_id).unwrap_or(0);
+        let committed = core.groups.backlog_start(group, topic.name(), queue_id)?.unwrap_or(0);
         // Tools subtract the offsets, so these leave out the dropped retries. Neither may rise past a message that
         // waits, because tools also store them as a group's offset.
         let Backlog { start: committed, dropped, popped } =

@@ -105,7 +105,7 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
             continue;
         }
         let (min, max) = core.store.offsets(&queue);
-        let offset = core.meta.offsets.backlog_start(&all.group, &all.topic, queue_id).unwrap_or(min);
+        let offset = core.groups.backlog_start(&all.group, &all.topic, queue_id).ok()?.unwrap_or(min);
         all.expired += (min - offset).max(0);
         let Backlog { start: consumed, dropped, popped } =
             core.groups.backlog(&all.group, &all.topic, queue_id, offset.clamp(min, max)).ok()?;

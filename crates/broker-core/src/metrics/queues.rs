@@ -113,7 +113,7 @@ pub fn time_spans(core: &Core, name: &str, group: &str) -> Result<Vec<QueueTimeS
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums) {
         let min = core.store.min_offset(name, queue_id).map_err(store_error)?;
         let max = core.store.max_offset(name, queue_id).map_err(store_error)?;
-        let next = core.meta.offsets.backlog_start(group, name, queue_id).unwrap_or(min).max(min);
+        let next = core.groups.backlog_start(group, name, queue_id)?.unwrap_or(min).max(min);
         let min_time_stamp = time(queue_id, min)?;
         spans.push(QueueTimeSpan {
             consume_time_stamp: if next > min { time(queue_id, next - 1)? } else { min_time_stamp },

@@ -47,6 +47,15 @@ pub(super) const OF_WRITER: &[Service] = &[
         // The members leave because the broker does.
         on(core, |core, is_last| if is_last || core.is_stopping() { IDLE } else { contested::round(&core.groups) })
     }),
+    ("starts", |core, _| {
+        let has_failed = core.groups.start_all_declared().is_err();
+        // The service repeats a failure, and reports it.
+        on(core, |core, _| {
+            core.groups.start_all_declared()?;
+            IDLE
+        })
+        .filter(|_| has_failed)
+    }),
     ("lite topics", |core, wake| {
         core.writer.lite.set_server(Some(wake));
         Some(Box::new(lite::upkeep::service(core)))

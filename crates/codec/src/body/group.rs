@@ -90,6 +90,16 @@ pub struct SimpleSubscriptionData {
     pub version: i64,
 }
 
+/// What a broker keeps about a group that somebody has created on purpose, or has given topics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Declaration {
+    /// When, in milliseconds since the epoch. A broker takes a time in the future for the present.
+    pub at: i64,
+    /// Whether the group may have existed before, on this broker or on another. Apache's tools do not say.
+    pub may_be_older: bool,
+}
+
 /// Configuration of a consumer group, body of 200, `SubscriptionGroupConfig.java`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -108,6 +118,10 @@ pub struct SubscriptionGroupConfig {
     pub consume_message_orderly: bool,
     /// Minutes a message may take.
     pub consume_timeout_minute: i32,
+    /// Our addition: see [`Declaration`]. It is no attribute, because Apache's tools send back the attributes that they
+    /// have read, which every broker refuses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declaration: Option<Declaration>,
     /// Name.
     pub group_name: String,
     /// Delays between attempts.
@@ -127,6 +141,13 @@ pub struct SubscriptionGroupConfig {
     pub which_broker_when_consume_slowly: i64,
 }
 
+impl SubscriptionGroupConfig {
+    /// When the group was declared, in milliseconds since the epoch. `None` if a consumer has created it.
+    pub fn declared_at(&self) -> Option<i64> {
+        self.declaration.map(|declaration| declaration.at)
+    }
+}
+
 impl Default for SubscriptionGroupConfig {
     fn default() -> Self {
         Self {
@@ -137,6 +158,7 @@ impl Default for SubscriptionGroupConfig {
             consume_from_min_enable: true,
             consume_message_orderly: false,
             consume_timeout_minute: 15,
+            declaration: None,
             group_name: String::new(),
             group_retry_policy: GroupRetryPolicy::default(),
             group_sys_flag: 0,

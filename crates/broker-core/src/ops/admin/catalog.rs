@@ -14,6 +14,7 @@ use super::retention::purge_log_before;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::limits::wake_after_change;
+use crate::group::start::Start;
 use crate::meta::journal::Key;
 use crate::meta::versions::{Item, SeenGroups, Version};
 
@@ -192,11 +193,17 @@ impl<'a> Catalog<'a> {
         match item {
             Item::Topic(name) => {
                 let Some(topic) = theirs.topics.select(name) else { return Ok(false) };
+                let is_new = !meta.topics.contains(name);
                 meta.topics.copy(topic.config().clone(), |first| has_messages_from(self.core, name, first))?;
+                if is_new {
+                    self.core.groups.start_in_new_topic(name)?;
+                }
             }
             Item::Group(name) => {
                 let Some(config) = theirs.groups.get(name) else { return Ok(false) };
+                let before = meta.groups.get(name);
                 meta.groups.adopt(name, Some((*config).clone()), meta.groups.forbidden_of(name));
+                self.core.groups.redeclared(before.as_deref(), &config, Start::Declaration)?;
                 wake_after_change(&self.core.writer, name);
             }
             Item::Mode(group, topic) => {

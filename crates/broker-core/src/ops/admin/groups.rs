@@ -3,14 +3,16 @@
 
 use std::sync::Arc;
 
-use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_codec::body::{Declaration, SubscriptionGroupConfig};
 use rocketmq_codec::level::Level;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::catalog::Edit;
 use crate::context::Core;
 use crate::group::limits::wake_after_change;
+use crate::group::start::Start;
 use crate::meta::attributes::{Attributes, drop_those_in_effect, limits_lite_group};
+use crate::meta::group_topics;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
 use crate::meta::versions::Item;
@@ -35,12 +37,29 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<SubscriptionGroupConfig>, then:
     core.writer.check_confirmable()?;
     let changed: Vec<_> = configs.iter().map(|config| config.group_name.clone()).collect();
     for config in configs {
-        core.meta.groups.update(config).map_err(Refusal::system_error)?;
+        put(core, config)?;
     }
     edit.changed();
     changed.iter().for_each(|group| wake_after_change(&core.writer, group));
     core.meta.groups.when_written(core.writer.confirming(creation.until(then)));
     Ok(())
+}
+
+/// Stores a group with its declaration, and with its start in the topics that it declares.
+fn put(core: &Core, mut config: SubscriptionGroupConfig) -> Result<(), Refusal> {
+    let (groups, name, now_ms) = (&core.meta.groups, config.group_name.clone(), core.clock.now_ms());
+    let (before, requested) = (groups.get(&name), config.declaration);
+    let attributes = groups.check_attributes(&config).map_err(Refusal::system_error)?;
+    let unknown_age = Declaration { at: now_ms, may_be_older: true };
+    config.declaration = match &before {
+        None => Some(requested.map_or(unknown_age, |given| Declaration { at: given.at.clamp(0, now_ms), ..given })),
+        Some(before) if group_topics::of(&before.attributes).eq(group_topics::of(&attributes)) => before.declaration,
+        Some(before) => before.declaration.or(Some(unknown_age)),
+    };
+    let starts_now = before.is_none() && config.declaration == Some(Declaration { at: now_ms, may_be_older: false });
+    let start = if starts_now { Start::End } else { Start::Declaration };
+    groups.update(config).map_err(Refusal::system_error)?;
+    groups.get(&name).map_or(Ok(()), |after| core.groups.redeclared(before.as_deref(), &after, start))
 }
 
 /// Refuses the first limit of a lite group while a replica could become the master that would ignore it.

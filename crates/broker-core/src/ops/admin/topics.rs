@@ -11,6 +11,7 @@ use super::catalog::{Edit, has_messages_from};
 use super::refusal::invalid;
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::group::start::MAX_STARTED_QUEUES;
 use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::attributes::drop_those_in_effect;
 use crate::meta::deduplication::check_window;
@@ -25,9 +26,6 @@ use crate::persist::Written;
 use crate::quota::Account;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
-
-/// A topic may be given any number of queues, which costs nothing until they are used.
-const MAX_STARTED_QUEUES: usize = 1_024;
 
 /// Creates or changes all of the topics, or none. Calls `then` when they are on disk, confirmed and published, so that the caller finds their routes.
 pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
@@ -45,11 +43,15 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
     let mut is_changed = edit.may_be_repeated();
     for config in configs {
         let (name, requested) = (config.topic_name.clone(), config.read_queue_nums);
+        let is_new = !topics.contains(&name);
         let current = topics.select(&name).map_or(requested, |topic| topic.config().read_queue_nums);
         // Another replica group may have passed the change on already.
         start_groups_in(core, &name, if edit.may_be_repeated() { 0 } else { current }..requested);
         is_changed |=
             topics.update(config, |first| has_messages_from(core, &name, first)).map_err(Refusal::system_error)?;
+        if is_new {
+            core.groups.start_in_new_topic(&name)?;
+        }
         if topics.select(&name).is_some_and(|topic| topic.config().read_queue_nums > requested) {
             core.meta.config().events.emit(BrokerEvent::QueuesKept { topic: name, requested });
         }
@@ -65,7 +67,7 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
 /// Gives the groups of a topic an offset in its new queues. Without one they would count as new there, and miss messages unreported.
 fn start_groups_in(Core { meta, store, .. }: &Core, topic: &str, queues: Range<i32>) {
     for group in if queues.is_empty() { Default::default() } else { meta.offsets.groups_of(topic) } {
-        for queue_id in queues.clone().take(MAX_STARTED_QUEUES) {
+        for queue_id in queues.clone().take(MAX_STARTED_QUEUES as usize) {
             if meta.offsets.query(&group, topic, queue_id).is_none()
                 && matches!(store.max_offset(topic, queue_id), Ok(0))
             {
@@ -101,7 +103,9 @@ pub fn update_static(
     let key = Key::Topic(mapping.topic.clone());
     // First, or another replica group could copy the topic as an ordinary one.
     meta.static_topics.set(mapping);
+    let new_topic = (!meta.topics.contains(topic)).then(|| topic.clone());
     meta.topics.update(config, |_| true).map_err(Refusal::system_error)?;
+    new_topic.map_or(Ok(()), |topic| core.groups.start_in_new_topic(&topic))?;
     meta.journal.note(|| key);
     // A topic that already existed is published again, with its mapping.
     meta.topics.republish_all();
@@ -123,7 +127,10 @@ pub fn find_or_create(
     let topics = &core.meta.topics;
     // Retry and dead letter topics are created with the queues that their group needs.
     let may_create = may_create && !Resource::topic(name).is_group();
-    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0, false);
+    let create = || {
+        let created = topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0, false)?;
+        Some(core.groups.start_in_new_topic(name).and(created))
+    };
     match topics.select(name) {
         None if may_create => creating(core, account, (Kind::Topic, [name]), create)?.transpose(),
         found => Ok(found),

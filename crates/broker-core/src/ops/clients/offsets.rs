@@ -1,26 +1,22 @@
 //! Committed offsets (`broker/processor/ConsumerManageProcessor.java`).
 
 use std::cmp::Ordering;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
+use rocketmq_codec::body::ConsumeFromWhere;
 use rocketmq_codec::header::{QueryConsumerOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
 use rocketmq_codec::{Refusal, excerpt, response_code};
-use rocketmq_store::QueueEntry;
 
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::QueueOf;
 pub use crate::group::crashes::Crashes;
-use crate::lanes::blocking::check_may_read_queue;
+use crate::lanes::blocking::{check_may_block, check_may_read_queue};
 use crate::limits;
 pub use crate::meta::finished::Finished;
 use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::persist::Written;
-
-/// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
-static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> =
-    LazyLock::new(|| i64::try_from(rocketmq_env::memory_bytes()? / 5 * 2).ok());
 
 /// Fails on an event loop if [`query`] may have to read the disk. It has to precede [`take_queue`], which must not be
 /// repeated.
@@ -28,10 +24,14 @@ pub fn check_may_query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'
     if core.meta.offsets.query(&request.consumer_group, &request.topic, request.queue_id).is_some() {
         return Ok(());
     }
+    if core.groups.searches_start(&request.consumer_group, &request.topic, request.queue_id) {
+        check_may_block()?;
+    }
     check_may_read_queue(&core.store, &request.topic, request.queue_id, 0)
 }
 
-/// Where a group continues in a queue. Without an offset the consumer decides, unless the queue is empty or young.
+/// Where a group continues in a queue. Without an offset the consumer decides, unless the group is declared, or the
+/// queue is empty or young.
 pub fn query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Result<i64, Refusal> {
     let (group, topic) = (&*request.consumer_group, &*request.topic);
     let not_found = |remark: &str| Err(Refusal::new(response_code::QUERY_NOT_FOUND, remark));
@@ -51,24 +51,17 @@ pub fn query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Res
     if min == max && core.meta.topics.contains(topic) {
         return Ok(max);
     }
-    if min == 0
-        && starts_in_memory(core, topic, request.queue_id)?
-        && !core.clients.consumers.starts_at_timestamp(group)
+    let wanted = core.clients.consumers.consume_from_where(group);
+    if !matches!(wanted, Some(ConsumeFromWhere::FirstOffset | ConsumeFromWhere::Timestamp))
+        && min < max
+        && let Some(start) = core.groups.declared_start(group, topic, request.queue_id)?
     {
+        return Ok(start);
+    }
+    if wanted != Some(ConsumeFromWhere::Timestamp) && core.groups.is_young(topic, request.queue_id)? {
         return Ok(0);
     }
     not_found("Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
-}
-
-/// Whether the first message of a queue is young enough to count as being in memory (`DefaultMessageStore#checkInMemByConsumeOffset`).
-pub(crate) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Result<bool, Refusal> {
-    if core.store.is_archived(topic, queue_id, 0) {
-        return Ok(false);
-    }
-    let is_in_memory = |first: &QueueEntry| {
-        MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
-    };
-    Ok(core.store.entries(topic, queue_id, 0, 1).map_err(store_error)?.iter().any(is_in_memory))
 }
 
 /// What became of a commit.

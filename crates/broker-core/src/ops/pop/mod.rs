@@ -18,7 +18,6 @@ pub use self::check::PopRequest;
 use self::check::{CheckedPop, PopTopic, check_pop};
 use super::access::authorize_retries;
 use super::backlog::{check_may_block, is_old};
-use super::clients::offsets::starts_in_memory;
 use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
 use super::retain::{Judgment, retain};
@@ -366,9 +365,12 @@ impl<'a> Reading<'a> {
             return Ok(committed);
         }
         let first_offset = |queue_id| {
+            if let Some(start) = self.core.groups.declared_start(group, name, queue_id)? {
+                return Ok((queue_id, start));
+            }
             let (min, max) = store.offsets(&*topic.queue(store, queue_id).map_err(store_error)?);
             check_may_read_queue(store, name, queue_id, 0)?;
-            let is_young = min == 0 && starts_in_memory(self.core, name, queue_id)?;
+            let is_young = self.core.groups.is_young(name, queue_id)?;
             // Apache's broker includes the last message, so that one sent just before the first pop is not missed.
             Ok((queue_id, if is_young { 0 } else { min.max(max - 1) }))
         };

@@ -109,7 +109,7 @@ fn create_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<Topic>, Re
     let topics = &core.meta.topics;
     let template = request.options.default_topic;
     if let Some(created) = topics.create_in_send_message(request.topic, template, queue_nums, flags, is_lite) {
-        return created;
+        return core.groups.start_in_new_topic(request.topic).and(created);
     }
     if is_retry {
         return topics.ensure(request.topic, 1, false, flags);
