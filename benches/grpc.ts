@@ -9,7 +9,7 @@ import { NativeServer } from '../__test__/support/servers/native-server.js'
 import { until } from '../__test__/support/until.js'
 import { Admin } from '../ts/index.js'
 import { cpuSecondsOfAll, memoryOf } from './e2e/process-usage.js'
-import { APACHE_BROKER_HEAP } from './e2e/servers.js'
+import { APACHE_BROKER_HEAP, UNSYNCED } from './e2e/servers.js'
 import { roundsOption, secondsOption, warmupOption } from './runner/options.js'
 import type { Run } from './runner/run.js'
 import type { Figures, Scenario, System } from './runner/scenario.js'
@@ -58,7 +58,7 @@ class Target {
 
 async function startOurs(owned: AsyncDisposable[]): Promise<Server> {
   const grpcPort = await freePort()
-  const server = await NativeServer.start({ properties: { grpcPort } })
+  const server = await NativeServer.start({ properties: { ...UNSYNCED, grpcPort } })
   owned.push(server)
   return { nameServer: server.nameServer, endpoints: `127.0.0.1:${grpcPort}`, pids: [server.process.pid] }
 }

@@ -13,6 +13,7 @@ import { sustained } from './e2e/real/sustained.js'
 import { secure } from './e2e/secure.js'
 import { wire } from './e2e/wire/scenario.js'
 import { features } from './features/scenario.js'
+import { flush } from './flush.js'
 import { grpc } from './grpc.js'
 import { growth } from './growth/scenario.js'
 import { links } from './links/scenario.js'
@@ -57,6 +58,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   retention,
   backup,
   quotas,
+  flush,
   tunnel,
   gateway,
   links,

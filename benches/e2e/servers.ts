@@ -1,4 +1,4 @@
-/** The two servers as the driver sees them, both with the settings they ship with. */
+/** The two servers as the driver sees them, both with the settings they ship with, apart from {@link UNSYNCED}. */
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
 import { rawCommand, type RawAnswer } from '../../__test__/support/clients/raw-command.js'
 import { NativeServer } from '../../__test__/support/servers/native-server.js'
@@ -22,6 +22,9 @@ export interface BenchServer extends AsyncDisposable {
   /** Puts an empty server in its place. A JVM has no such method, because it would have to warm up again. */
   replace?(): Promise<void>
 }
+
+/** No rival waits for its disk before it acknowledges a send, so our broker does not either in a comparison. */
+export const UNSYNCED = { flushDiskType: 'ASYNC_FLUSH' }
 
 /** The heap that Apache's own scripts would give on a small machine. */
 export const APACHE_BROKER_HEAP = ['-Xms2g', '-Xmx2g', '-Xmn1g', '-XX:+UseG1GC', '-XX:MaxDirectMemorySize=4g']
@@ -62,7 +65,8 @@ export function aclWith(admin: { accessKey: string; secretKey: string }): Broker
  *
  * @param main the command line of another checkout
  */
-export async function startNative(properties: BrokerProperties = {}, main?: string): Promise<BenchServer> {
+export async function startNative(own: BrokerProperties = {}, main?: string): Promise<BenchServer> {
+  const properties = { ...UNSYNCED, ...own }
   let server = await NativeServer.start({ properties, main })
   return {
     side: 'ours',

@@ -3,7 +3,7 @@ import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/a
 import { TemporaryDirectory } from '../../__test__/support/owned.js'
 import { NativeNameServer, NativeServer } from '../../__test__/support/servers/native-server.js'
 import type { BrokerProperties } from '../../__test__/support/servers/server-process.js'
-import { APACHE_BROKER_HEAP, type Side } from '../e2e/servers.js'
+import { APACHE_BROKER_HEAP, type Side, UNSYNCED } from '../e2e/servers.js'
 
 /** A broker that is measured. */
 export class MeasuredBroker implements AsyncDisposable {
@@ -49,7 +49,7 @@ export class MeasuredBroker implements AsyncDisposable {
     const options = {
       storeDirectory: this.#directory.path,
       nameServerPort: this.names.port,
-      properties: this.properties
+      properties: { ...UNSYNCED, ...this.properties }
     }
     const startedAt = performance.now()
     this.#broker =

@@ -16,6 +16,7 @@ import { cpuSeconds } from '../process-usage.js'
 import { installKafka, installNodeClient, startKafka } from '../real/kafka.js'
 import { RATE, SERVER_CPU } from '../real/measure.js'
 import { type Drained, TOPICS, topicOf } from './workload.js'
+import { UNSYNCED } from '../servers.js'
 
 const SYSTEMS = ['ours', 'kafka'] as const
 const GIB_A_MESSAGE = 1_500 / 1024 ** 3
@@ -71,7 +72,7 @@ async function drainOnce({ options }: Run, server: Filled, topics: string[]): Pr
 async function startOurs(owned: AsyncDisposable[]): Promise<Filled> {
   const home = new TemporaryDirectory()
   const storeDirectory = join(home.path, 'store')
-  let server = await NativeServer.start({ storeDirectory })
+  let server = await NativeServer.start({ storeDirectory, properties: UNSYNCED })
   owned.push({ [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]().then(() => home[Symbol.dispose]()) })
   const clientArguments = [join(__dirname, 'our-client.js'), `127.0.0.1:${server.nameServerPort}`]
   return {
@@ -84,7 +85,7 @@ async function startOurs(owned: AsyncDisposable[]): Promise<Filled> {
       await server.stop()
       await server[Symbol.asyncDispose]()
       dropFromCache(storeDirectory)
-      server = await NativeServer.start({ storeDirectory, replaces: server })
+      server = await NativeServer.start({ storeDirectory, properties: UNSYNCED, replaces: server })
     }
   }
 }
