@@ -37,7 +37,9 @@ export async function directoryDefaults(conf: NativeBrokerConf): Promise<string>
     await mkdir(directory, { recursive: true })
     await writeFile(note, lines.join(''))
   }
-  return `${await readFile(note, 'utf8')}\n\n`
+  // Nothing in it outlasts a power failure. The note does not say that, because a copy may be meant to last.
+  const flush = isInTemporaryDirectory(directory) ? 'flushDiskType=ASYNC_FLUSH\n' : ''
+  return `${flush}${await readFile(note, 'utf8')}\n\n`
 }
 
 function smallFiles(conf: NativeBrokerConf): Record<string, number | boolean> {

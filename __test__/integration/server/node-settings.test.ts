@@ -59,6 +59,24 @@ describe('the settings of a server', () => {
     })
   })
 
+  it('wait for the disk while it has the only copy in a lasting directory', async () => {
+    const cases: [ServerOptions, isLasting: boolean, string][] = [
+      [{}, true, 'SYNC_FLUSH'],
+      [{}, false, 'ASYNC_FLUSH'],
+      [{ config: { flushDiskType: 'ASYNC_FLUSH' } }, true, 'ASYNC_FLUSH'],
+      [{ config: { brokerRole: 'ASYNC_MASTER', haListenPort: 0 } }, true, 'SYNC_FLUSH'],
+      [{ config: { brokerRole: 'SYNC_MASTER', haListenPort: 0 } }, true, 'ASYNC_FLUSH']
+    ]
+    for (const [options, isLasting, flushDiskType] of cases) {
+      using node = await planNode()
+      await using server = await startServer({ ...options, ...(isLasting && { dataDir: node.dataDir }) })
+      await assertSettings(server.brokerAddress, { flushDiskType })
+    }
+    using node = await planNode()
+    await using peer = await startServer(node.asPeer)
+    await assertSettings(peer.brokerAddress, { flushDiskType: 'ASYNC_FLUSH' })
+  })
+
   it('have the defaults of failover with peers, which win only over those of a backup', async () => {
     using node = await planNode('brokerName=orders\ncheckSyncStateSetPeriod=9000\n')
     await using server = await startServer({

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rocketmq_codec::excerpt;
 use rocketmq_codec::invalid_value::InvalidValue;
 use rocketmq_codec::properties::{PropertiesError, Property, nearest, parse_properties};
+use rocketmq_store::FlushDiskType;
 
 use super::apache_keys::APACHE_KEYS;
 use super::settings::SETTINGS;
@@ -153,6 +154,9 @@ impl BrokerConfigFile {
         if !file.config.given.contains_key("storePathCommitLog") {
             file.config.store.commit_log_dir = file.config.store.root.join("commitlog");
         }
+        if !file.config.given.contains_key("flushDiskType") && file.config.replication.acknowledges_only_copy() {
+            file.config.store.flush_disk_type = FlushDiskType::SyncFlush;
+        }
         Ok((file, errors))
     }
 
@@ -247,8 +251,6 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use rocketmq_store::FlushDiskType;
 
     use super::*;
 

@@ -31,6 +31,10 @@ impl BrokerConfig {
         };
         own.store.root.clone_from(&defaults.store.root);
         own.store.commit_log_dir.clone_from(&defaults.store.commit_log_dir);
+        // Its default depends on the replicas that the restored broker will have.
+        if !self.given.contains_key("flushDiskType") {
+            own.store.flush_disk_type = defaults.store.flush_disk_type;
+        }
         let differing = SETTINGS.iter().filter(|it| it.key == "brokerName" || (it.show)(&own) != (it.show)(&defaults));
         differing.map(|setting| (setting.key.to_owned(), (setting.show)(&own))).collect()
     }
@@ -81,6 +85,7 @@ impl BrokerConfig {
             let setting = SETTINGS.iter().find(|setting| setting.key == key);
             let setting = setting.ok_or_else(|| format!("the setting {key} is from a later release; use that"))?;
             (setting.set)(&mut self, value).map_err(|invalid| format!("{key}={value}: {invalid}"))?;
+            self.given.insert(key.clone(), value.clone());
         }
         Ok(self)
     }

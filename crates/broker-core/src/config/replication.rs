@@ -164,6 +164,11 @@ impl ReplicationConfig {
         if replicas > 1 { AckRule::Slaves(replicas - 1) } else { AckRule::MasterOnly }
     }
 
+    /// Whether sends are acknowledged before any other replica has them. A slave acknowledges no sends.
+    pub(crate) fn acknowledges_only_copy(&self) -> bool {
+        self.fixed_role() != Some(BrokerRole::Slave) && matches!(self.ack_rule(), AckRule::MasterOnly)
+    }
+
     /// Why these settings cannot work, if they cannot.
     pub(crate) fn conflict(&self, broker_id: i64, has_name_server: bool) -> Option<&'static str> {
         let intervals =
