@@ -138,7 +138,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
     findings.push(
       warning(
         `${counted(expired, 'message')} expired before group ${group} consumed them`,
-        'keep its consumers running, or keep messages longer (fileReservedTime)'
+        "keep its consumers running, or raise the limit that has removed them, such as the topic's retention"
       )
     )
   }

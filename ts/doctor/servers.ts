@@ -8,6 +8,7 @@ import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID, PermName } from '../route/topic-route-data.js'
 import { span } from '../format.js'
 import { isError } from '../realm.js'
+import { backlogsOf, diskOf } from './disk.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
@@ -114,9 +115,11 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
     )
   const responding = examined.flatMap(({ address, runtime }) => (isError(runtime) ? [] : [{ address, runtime }]))
   const configured = examined.flatMap(({ address, config }) => (isError(config) ? [] : [{ address, config }]))
-  const backups = brokers.flatMap(({ brokerName, brokerAddrs }) => {
+  const ofMasters = brokers.flatMap(({ brokerName, brokerAddrs }) => {
     const master = responding.find(({ address }) => address === brokerAddrs.get(MASTER_ID))
-    return master === undefined ? [] : backupOf(`broker ${brokerName}`, master.runtime)
+    if (master === undefined) return []
+    const who = `broker ${brokerName}`
+    return [...backlogsOf(who, master.runtime), ...backupOf(who, master.runtime)]
   })
   return [
     ...findings,
@@ -125,7 +128,7 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
     ...outsideAddresses(responding),
     ...unequalProtection(responding),
     ...unequalSettings(configured),
-    ...backups
+    ...ofMasters
   ]
 }
 
@@ -245,25 +248,6 @@ function clockOf(
   if (Math.abs(skewMs) <= CLOCK_SKEW_MS) return []
   const what = `the clock of ${who} is ${span(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of this machine`
   return [warning(what, "synchronize both with NTP: timer messages are delivered by the broker's clock")]
-}
-
-/** The thresholds of `store/DefaultMessageStore.java`: delete expired files at any hour, delete unexpired ones too, refuse writes. */
-function diskOf(who: string, runtime: RuntimeInfo, config: Readonly<Record<string, string>>): Finding[] {
-  const used = Math.max(Number(runtime.commitLogDiskRatio ?? 0), Number(runtime.consumeQueueDiskRatio ?? 0)) * 100
-  const limit = (name: string, usual: number): number => Number(config[name] ?? usual)
-  const [full, forced, early] = [
-    limit('diskSpaceWarningLevelRatio', 90),
-    limit('diskSpaceCleanForciblyRatio', 85),
-    limit('diskMaxUsedSpaceRatio', 75)
-  ]
-  const what = `the disk of ${who} is ${Math.round(used)} % full`
-  const advice = 'free space, add a disk, or keep messages for a shorter time (fileReservedTime)'
-  if (used >= full) return [fault(`${what}: it refuses writes`, advice)]
-  if (used >= forced)
-    return [fault(`${what}: it deletes its oldest files, consumed or not; at ${full} % it refuses writes`, advice)]
-  if (used >= early)
-    return [warning(`${what}: it deletes expired files at any hour, and at ${forced} % unexpired ones too`, advice)]
-  return []
 }
 
 function permissionOf(

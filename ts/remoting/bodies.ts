@@ -496,6 +496,14 @@ export type OwnFacts = {
    * The topics with a retention attribute that has no effect.
    */
   ignoredRetention: string
+  /**
+   * A JSON list of the groups that take much space, keep messages beyond their retention, or are forgotten soon.
+   */
+  backlogs?: string
+  /**
+   * Whether a full disk removes unread messages.
+   */
+  removesUnread: boolean
   blockedSchedules: number
   blockedScheduleCauses: string
   /**

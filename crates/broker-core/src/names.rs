@@ -38,6 +38,8 @@ pub const FIRING_TOPIC: &str = "rmq_sys_FIRING_LOG";
 pub const RELEASE_TOPIC: &str = "rmq_sys_RELEASE_LOG";
 /// Prefix of the topic with the checkpoints and acks of POP; the cluster's name follows.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
+/// The group that tools read as. Its offsets in a dead letter topic record how far that is replayed.
+pub const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
 /// The group whose offsets record the last finished record of each revive queue (`PopAckConstants.java`).
 pub const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 /// The group whose offsets record up to which checkpoint the offsets of all other groups have moved. Apache's broker does not use it.

@@ -302,13 +302,9 @@ impl Task for OpenStore {
             commit_log_dir: PathBuf::from(&options.log_directory),
             ..StoreConfig::new(PathBuf::from(&options.directory))
         };
-        match options.file_reserved_time_hours {
-            Some(hours) => config.retention.file_reserved_time = Duration::from_secs(u64::from(hours) * 3600),
-            None => {
-                config.retention.file_reserved_time = Duration::MAX;
-                config.retention.clean_file_forcibly_enable = false;
-            }
-        }
+        let reserved_time = options.file_reserved_time_hours.map(|hours| Duration::from_secs(u64::from(hours) * 3600));
+        config.retention.file_reserved_time = reserved_time.unwrap_or(Duration::MAX);
+        config.retention.clean_file_forcibly_enable = Some(reserved_time.is_some());
         config.retention.disk_full_ratio = options.disk_full_ratio.and_then(|percent| u8::try_from(percent).ok());
         config.take_file_sizes_from_disk(&*fs).map_err(|error| store_failure(&error))?;
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked in ts/store/options.ts")]

@@ -289,6 +289,7 @@ impl Node {
             config.store.retention.max_log_bytes = Some(MAX_LOG_BYTES);
         } else if self.plan.expires {
             config.store.retention.file_reserved_time = Duration::from_secs(2);
+            config.store.retention.keeps_held = false;
             config.store.retention.delete_when = (0..24).collect();
         }
         let (name, stalled, log) = (config.broker_name.clone(), Arc::clone(&self.stalled), self.log.clone());

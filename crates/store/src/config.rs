@@ -30,7 +30,7 @@ pub struct StoreConfig {
     /// process's open file limit. Apache maps them all.
     pub max_open_consume_queue_files: usize,
     /// `flushDiskType`: `ASYNC_FLUSH` acknowledges a send once it is in the page cache, `SYNC_FLUSH` once it is on
-    /// disk. Default: `ASYNC_FLUSH`.
+    /// disk. Default: `SYNC_FLUSH`, and `ASYNC_FLUSH` where sends wait for a replica or the directory is temporary.
     pub flush_disk_type: FlushDiskType,
     /// `flushIntervalCommitLog`: the interval of background commit log flushes, in milliseconds. Default: `500`.
     pub flush_interval_commit_log: Duration,
@@ -74,13 +74,16 @@ pub struct RetentionConfig {
     /// `deleteWhen`: the hours, in local time and separated by `;`, during which expired files are deleted. Default:
     /// `04`.
     pub delete_when: Vec<u8>,
-    /// `fileReservedTime`: the retention of a commit log file after its last write, in hours. Default: `72`.
+    /// `fileReservedTime`: how long messages are kept, in hours. If you set it, even to 72, unfinished messages expire
+    /// too. An empty value unsets it. Default: 72, and longer for what a group has not finished.
     pub file_reserved_time: Duration,
+    /// Whether [held](crate::Holds) messages outlive `file_reserved_time`. Default: `true`.
+    pub keeps_held: bool,
     /// `diskMaxUsedSpaceRatio`: the disk usage in percent above which expired files are deleted at any hour, from 10 to
     /// 95. Default: `75`.
     pub disk_max_used_space_ratio: u8,
-    /// `diskSpaceCleanForciblyRatio`: the disk usage in percent above which files are deleted regardless of age, from
-    /// 30 to 85. Default: `85`.
+    /// `diskSpaceCleanForciblyRatio`: the disk usage in percent above which messages are removed regardless of age,
+    /// from 30 to 85. Default: `85`.
     pub disk_space_clean_forcibly_ratio: u8,
     /// `diskSpaceWarningLevelRatio`: the disk usage in percent above which sends are rejected until usage is back at
     /// `diskSpaceCleanForciblyRatio`, from 35 to 90. Default: `90`.
@@ -89,9 +92,10 @@ pub struct RetentionConfig {
     /// `diskSpaceWarningLevelRatio`. With 100 they are accepted until a write fails. Not an Apache setting. Default:
     /// none.
     pub disk_full_ratio: Option<u8>,
-    /// `cleanFileForciblyEnable`: allows `diskSpaceCleanForciblyRatio` to delete files before they expire. Default:
-    /// `true`.
-    pub clean_file_forcibly_enable: bool,
+    /// `cleanFileForciblyEnable`: which messages `diskSpaceCleanForciblyRatio` removes. With `true` that includes
+    /// unread ones, and with `false` it removes none. An empty value unsets it. Default: only those that all their
+    /// groups have read.
+    pub clean_file_forcibly_enable: Option<bool>,
     /// `diskMinFreeBytes`: files are deleted regardless of age while fewer bytes than this are free. Not an Apache
     /// setting. Default: none.
     pub min_free_bytes: Option<u64>,
@@ -111,16 +115,17 @@ pub struct RetentionConfig {
 }
 
 impl Default for RetentionConfig {
-    /// Apache's defaults.
+    /// Apache's defaults, except that no unfinished message is removed.
     fn default() -> Self {
         Self {
             delete_when: vec![4],
             file_reserved_time: Duration::from_secs(72 * 3600),
+            keeps_held: true,
             disk_max_used_space_ratio: 75,
             disk_space_clean_forcibly_ratio: 85,
             disk_space_warning_level_ratio: 90,
             disk_full_ratio: None,
-            clean_file_forcibly_enable: true,
+            clean_file_forcibly_enable: None,
             min_free_bytes: None,
             max_log_bytes: None,
             min_log_bytes: None,
@@ -128,6 +133,13 @@ impl Default for RetentionConfig {
             delete_commit_log_files_interval: Duration::from_millis(100),
             delete_file_batch_max: 10,
         }
+    }
+}
+
+impl RetentionConfig {
+    /// Whether a full disk removes messages before they have expired.
+    pub(crate) fn cleans_forcibly(&self) -> bool {
+        self.clean_file_forcibly_enable != Some(false)
     }
 }
 

@@ -84,7 +84,9 @@ pub use doubts::{Doubt, DoubtEnd};
 pub use epochs::{Epoch, EpochFile, begin_epoch, common_end};
 pub use error::{PutError, StoreError};
 pub use get::{Boundary, GetResult, GetStatus, MessageFilter, TagFilter};
-pub use history::{Expiry, ExpiryLimits, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage};
+pub use history::{
+    Expiry, ExpiryLimits, Holds, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage,
+};
 pub use index::QueryResult;
 pub use inspect::{Fault, VerifyReport, rebuild, verify};
 pub use integrity::{Damage, DamageCounts};

@@ -14,7 +14,7 @@ use crate::background::{Background, LOG_FLUSH_TIMEOUT};
 use crate::config_check::nearest_percent;
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
-use crate::history::{Archiving, Deletion, Expiry, ExpiryLimits, Progress, Shares, Shortage};
+use crate::history::{Archiving, Deletion, Expiry, ExpiryLimits, Progress, Remedy, Shares, Shortage};
 use crate::queue::Queue;
 use crate::{RetentionConfig, StoreError};
 
@@ -26,6 +26,9 @@ const QUEUES_PER_STEP: usize = 256;
 
 /// Store timestamps that are further ahead come from a clock that was wrong, and do not tell a file's age.
 const MAX_STAMP_LEAD_MS: i64 = 60_000;
+
+const NO_ROOM: &str =
+    "the oldest file of the commit log has messages that must stay, and the disk has no room for their copy";
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -135,22 +138,22 @@ impl Retention {
         let next_step_at = now + store.retention.read().delete_commit_log_files_interval;
         let files_left_then = if reason == Some(Reason::Bytes) { files_left } else { files_left.saturating_sub(1) };
         let next_step = (next_step_at, Work::Log { deletes_expired, files_left: files_left_then });
-        let of_log = store.retention.read().file_reserved_time;
-        let mut shares = None;
-        if let Some(shortage) = self.shortage(store, &usage, reason, files_left)? {
-            shares = store.history.share_out(shortage, of_log)?;
-            if shares.is_none() {
-                // The archive has made room, which may be enough to keep the file.
+        let shares = match self.remedy(store, &usage, reason, files_left)? {
+            None => None,
+            Some(Remedy::Delete(shares)) => Some(shares),
+            Some(Remedy::Nothing) => return self.begin_queues(store, now),
+            Some(Remedy::MadeRoom) => {
+                // That may be enough to keep the file.
                 self.archiving.try_again();
                 self.round = Some(next_step);
                 return Ok(());
             }
-        }
+        };
         if reason.is_none() {
             return self.begin_queues(store, now);
         }
         let end = store.commit_log.log.files().first_offset().unwrap_or_default() + segment_bytes;
-        match ask_owner(store, end, of_log)? {
+        match ask_owner(store, end, &usage)? {
             OwnerAnswer::Delete => {}
             OwnerAnswer::Keep => return self.begin_queues(store, now),
             OwnerAnswer::KeepAndMeasureAgain => {
@@ -187,15 +190,34 @@ impl Retention {
         Ok(())
     }
 
-    /// `None` unless messages have to go before they have expired. `reason` is that to delete the log's first file.
-    fn shortage(
+    /// `None` unless messages have to go before they have expired. `reason` says why the log's first file should go.
+    fn remedy(
         &self,
         store: &Background,
         usage: &DiskUsage,
         reason: Option<Reason>,
         files_left: usize,
-    ) -> Result<Option<Shortage>, StoreError> {
+    ) -> Result<Option<Remedy>, StoreError> {
         let config = store.retention.read().clone();
+        let of_log = config.file_reserved_time;
+        let Some(shortage) = self.shortage(store, &config, usage, reason, files_left)? else {
+            let Some(max_bytes) = config.max_log_bytes else { return Ok(None) };
+            let (now_ms, _) = store.history.expiry().time(&*store.clock);
+            let kept_from_ms = store.history.kept_from_ms(now_ms, of_log);
+            let has_made_room = store.history.limit_held(store.log_bytes(), max_bytes, kept_from_ms)?;
+            return Ok(has_made_room.then_some(Remedy::MadeRoom));
+        };
+        store.history.share_out(shortage, of_log, store.may_remove_unread(usage)).map(Some)
+    }
+
+    fn shortage(
+        &self,
+        store: &Background,
+        config: &RetentionConfig,
+        usage: &DiskUsage,
+        reason: Option<Reason>,
+        files_left: usize,
+    ) -> Result<Option<Shortage>, StoreError> {
         let is_disk_full = store.lacks_space(usage);
         if reason.is_none() {
             if !is_disk_full || files_left == 0 || !store.history.archive.has_objects() {
@@ -209,7 +231,9 @@ impl Retention {
             Some(max_bytes) if store.log_bytes() > max_bytes => Shortage::LogTooLarge { max_bytes },
             _ => return Ok(None),
         };
-        if is_first_old(store, &config)? {
+        // An expired file needs no shares, unless they may make room for the copy of its held messages.
+        let needs_room = self.archiving.has_no_room() && !store.may_remove_unread(usage);
+        if !needs_room && is_first_old(store, config)? {
             return Ok(None);
         }
         Ok(Some(shortage))
@@ -228,11 +252,21 @@ impl Retention {
         let config = store.retention.read().clone();
         let (now_ms, log_end) = store.history.expiry().time(&*store.clock);
         let now_ms = if store.first_file_end() <= log_end { now_ms } else { i64::MIN };
-        let is_disk_full = store.lacks_space(usage);
-        let deletion = Deletion { now_ms, of_log: config.file_reserved_time, is_disk_full, shares };
+        let deletion = Deletion {
+            now_ms,
+            of_log: config.file_reserved_time,
+            holds: &store.history.holds(&config),
+            is_disk_full: store.lacks_space(usage),
+            may_give_up: store.may_remove_unread(usage),
+            shares,
+        };
         match self.archiving.step(&store.history, deletion) {
             Ok(Progress::Done) => return Ok(true),
             Ok(Progress::Copying) => self.round = Some((now, work)),
+            Ok(Progress::NoRoom) => {
+                self.failure = Some(NO_ROOM.to_owned());
+                self.begin_queues(store, now)?;
+            }
             Err(error) => {
                 let log_file = store.commit_log.log.files().first_offset().unwrap_or_default() as i64;
                 self.failure = Some(with_causes(&StoreError::NotArchived { log_file, source: Box::new(error) }));
@@ -275,8 +309,8 @@ enum OwnerAnswer {
     KeepAndMeasureAgain,
 }
 
-/// Asks whether the log may be deleted up to `end`. `of_log` is the log's retention.
-fn ask_owner(store: &Background, end: u64, of_log: Duration) -> Result<OwnerAnswer, StoreError> {
+/// Asks whether the log may be deleted up to `end`.
+fn ask_owner(store: &Background, end: u64, usage: &DiskUsage) -> Result<OwnerAnswer, StoreError> {
     let guard = store.retention_guard.is_needed.read();
     let Some(is_needed) = &*guard else { return Ok(OwnerAnswer::Delete) };
     if !is_needed(end as i64)? {
@@ -296,8 +330,10 @@ fn ask_owner(store: &Background, end: u64, of_log: Duration) -> Result<OwnerAnsw
     if needed == 0 {
         return Ok(OwnerAnswer::Keep);
     }
-    let has_made_room = store.history.share_out(Shortage::OnlyArchiveLeft { needs: [0, needed] }, of_log)?.is_none();
-    Ok(if has_made_room { OwnerAnswer::KeepAndMeasureAgain } else { OwnerAnswer::Keep })
+    let of_log = store.retention.read().file_reserved_time;
+    let shortage = Shortage::OnlyArchiveLeft { needs: [0, needed] };
+    let remedy = store.history.share_out(shortage, of_log, store.may_remove_unread(usage))?;
+    Ok(if matches!(remedy, Remedy::MadeRoom) { OwnerAnswer::KeepAndMeasureAgain } else { OwnerAnswer::Keep })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -330,7 +366,7 @@ fn reason_to_delete_first(
     if files_left == 0 || is_at_min_size {
         return Ok(None);
     }
-    if config.clean_file_forcibly_enable && store.disk.is_to_clean_forcibly(usage) {
+    if config.cleans_forcibly() && store.disk.is_to_clean_forcibly(usage) {
         return Ok(Some(Reason::AgeOrUse));
     }
     if deletes_expired && is_first_old(store, &config)? {
@@ -390,7 +426,16 @@ impl Background {
             return true;
         }
         let is_above_min_size = config.min_log_bytes.is_none_or(|min| bytes > min);
-        config.clean_file_forcibly_enable && self.disk.is_to_clean_forcibly(usage) && is_above_min_size
+        config.cleans_forcibly() && self.disk.is_to_clean_forcibly(usage) && is_above_min_size
+    }
+
+    /// Whether the operator's settings let unread messages go now.
+    fn may_remove_unread(&self, usage: &DiskUsage) -> bool {
+        let log_bytes = self.log_bytes();
+        let config = self.retention.read();
+        config.clean_file_forcibly_enable == Some(true)
+            || config.min_free_bytes.is_some_and(|min| usage.available_bytes < min)
+            || config.max_log_bytes.is_some_and(|max| log_bytes > max)
     }
 
     /// The highest safe log start: a power cut must leave a file that starts with a record, and the units of all

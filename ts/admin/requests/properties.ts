@@ -35,6 +35,9 @@ function formatProperties(settings: Readonly<Record<string, string>>): string {
     .join('')
 }
 
+/** What a broker lists for the settings that an empty value unsets. */
+const LISTED_WHEN_UNSET: Readonly<Record<string, string>> = { fileReservedTime: '72', cleanFileForciblyEnable: 'true' }
+
 /**
  * Changes settings and verifies the change, because Apache's servers silently ignore unknown names and invalid values.
  *
@@ -56,7 +59,10 @@ export async function changeSettings(
   }
   await write(text)
   const after = await read()
-  const kept = Object.entries(changes).filter(([name, value]) => after[name] !== value && after[name] === before[name])
+  const kept = Object.entries(changes).filter(([name, value]) => {
+    const wanted = value === '' ? (LISTED_WHEN_UNSET[name] ?? value) : value
+    return after[name] !== wanted && after[name] === before[name]
+  })
   if (kept.length === 0) return
   const values = kept.map(
     ([name, value]) => `${name}=${printableSetting(name, after[name]!)}, not ${quoted(printableSetting(name, value))}`

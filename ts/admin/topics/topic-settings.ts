@@ -49,7 +49,8 @@ export interface TopicSettings {
    * How long messages are kept after they were stored, from 1 s to 100 years; `null` restores the default. It also applies to the
    * messages that are stored already, and overrides the attribute `retention.ms`. Apache's broker refuses it.
    *
-   * @default the broker's `fileReservedTime`, and at least 14 days for dead letters
+   * @default the broker's `fileReservedTime`, and at least 14 days for dead letters. Unless that setting is set,
+   *   messages also stay until their groups have finished them
    */
   readonly retentionMs?: number | null
   /**

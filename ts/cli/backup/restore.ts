@@ -144,6 +144,6 @@ async function warnOfFullDisk(terminal: Terminal, data: string): Promise<void> {
   if (percent >= FORCED_CLEANING_PERCENT)
     printWarning(
       terminal,
-      `the disk is ${percent} % full, so a broker would delete its oldest messages; make room before you start it`
+      `the disk is ${percent} % full, so a broker would soon refuse sends, or remove messages early; make room before you start it`
     )
 }

@@ -6,7 +6,10 @@ import type { OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
 import type { OffsetStorage } from '../config/offset-storage.js'
 
-/** A group's offsets, cached in memory and persisted by the application. */
+/**
+ * A group's offsets, cached in memory and persisted by the application. The brokers get a copy, because they keep the
+ * messages that a group has not finished.
+ */
 export class CustomOffsetStore extends OffsetStore {
   readonly #storage: OffsetStorage
   readonly #namespace: string | undefined
@@ -30,6 +33,18 @@ export class CustomOffsetStore extends OffsetStore {
     this.#writes = Promise.allSettled([write])
     await write
     return []
+  }
+
+  override persistAll(queueKeys: ReadonlySet<string>): void {
+    super.persistAll(queueKeys)
+    if (this.pinStore === this) return
+    for (const { mq, stored } of this.entriesOf(queueKeys)) if (stored >= 0) this.pinStore.update(mq, stored, false)
+    this.pinStore.persistAll(queueKeys)
+  }
+
+  override forget(mq: MessageQueue): void {
+    super.forget(mq)
+    if (this.pinStore !== this) this.pinStore.forget(mq)
   }
 
   protected describe({ size }: ReadonlySet<string>): string {

@@ -51,7 +51,7 @@ pub fn check_state(state: &[u8]) -> Attempt {
 pub fn restored_settings(state: &[u8]) -> Attempt<BTreeMap<String, String>> {
     let Parsed { summary: Summary { mut settings, .. }, state, .. } = parse(Path::new(""), state)?;
     for (key, update) in &state.updates {
-        match update.replaced_by_cluster() {
+        match update.replaced_by_cluster(key) {
             Some("") => settings.remove(key),
             Some(value) => settings.insert(key.clone(), value.to_owned()),
             None => continue,

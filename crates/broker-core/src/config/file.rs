@@ -125,8 +125,21 @@ const ONCE_IGNORED_OF_USERS: &str = "authenticationMetadataProvider authenticati
 const SECRETS: [&str; 2] = ["metricsGrpcExporterHeader", "socksProxyConfig"];
 /// Defaults that programs expect in the list of settings. Setting one to that value is not the same as leaving it
 /// unset.
-const LISTED_WHEN_UNSET: &[(&str, &str)] =
-    &[("popFromRetryProbabilityForPriority", "0"), ("useSeparateRetryQueue", "false"), ("backupMaxAgeHours", "192")];
+const LISTED_WHEN_UNSET: &[(&str, &str)] = &[
+    ("popFromRetryProbabilityForPriority", "0"),
+    ("useSeparateRetryQueue", "false"),
+    ("backupMaxAgeHours", "192"),
+    ("fileReservedTime", "72"),
+    ("cleanFileForciblyEnable", "true"),
+];
+
+/// A setting's value as the list of settings has it. Stored changes may name an unset value in either form.
+pub(crate) fn as_listed<'a>(key: &str, value: &'a str) -> &'a str {
+    if !value.is_empty() {
+        return value;
+    }
+    LISTED_WHEN_UNSET.iter().find(|(listed, _)| *listed == key).map_or(value, |(_, default)| default)
+}
 
 impl BrokerConfigFile {
     /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.
@@ -240,10 +253,11 @@ impl BrokerConfig {
         let fixed = ONLY_VALUES.iter().chain(LITE_SWITCHES).map(|(key, value)| (*key, (*value).to_owned()));
         let mut all: BTreeMap<String, String> = own.chain(fixed).map(|(key, value)| (key.to_owned(), value)).collect();
         all.retain(|_, value| !value.is_empty());
-        for (key, value) in LISTED_WHEN_UNSET {
-            all.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
-        }
         all.extend(self.given.clone());
+        for (key, _) in LISTED_WHEN_UNSET {
+            let value = all.entry((*key).to_owned()).or_default();
+            *value = as_listed(key, value).to_owned();
+        }
         all
     }
 }

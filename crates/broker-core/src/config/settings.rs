@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rocketmq_codec::invalid_value::{InvalidValue, Unit};
-use rocketmq_store::StoreConfig;
+use rocketmq_store::{RetentionConfig, StoreConfig};
 
 use super::value::{Number, Value, percent, signed};
 use super::{BrokerConfig, BrokerRole};
@@ -242,11 +242,20 @@ pub(crate) const SETTINGS: &[Setting] = &[
     Setting {
         key: "fileReservedTime",
         set: |config, value| {
-            let hours = u32::read_in(value, Unit::Hours, None)?;
-            config.store.retention.file_reserved_time = Duration::from_secs(u64::from(hours) * 3600);
+            let hours = unless_empty(value, |text| u32::read_in(text, Unit::Hours, None))?;
+            let time = hours.map(|hours| Duration::from_secs(u64::from(hours) * 3600));
+            let retention = &mut config.store.retention;
+            retention.file_reserved_time = time.unwrap_or(RetentionConfig::default().file_reserved_time);
+            retention.keeps_held = time.is_none();
             Ok(())
         },
-        show: |config| (config.store.retention.file_reserved_time.as_secs() / 3600).to_string(),
+        show: |config| {
+            let retention = &config.store.retention;
+            if retention.keeps_held {
+                return String::new();
+            }
+            (retention.file_reserved_time.as_secs() / 3600).to_string()
+        },
         changes_while_running: true,
     },
     setting!(
@@ -265,7 +274,11 @@ pub(crate) const SETTINGS: &[Setting] = &[
         while running
     ),
     setting!("diskFullRatio", store.retention.disk_full_ratio in Percent(0..=100), while running),
-    setting!("cleanFileForciblyEnable", store.retention.clean_file_forcibly_enable, while running),
+    setting!(
+        "cleanFileForciblyEnable",
+        store.retention.clean_file_forcibly_enable as |text| unless_empty(text, bool::read),
+        while running
+    ),
     setting!("cleanResourceInterval", store.retention.clean_resource_interval, while running),
     setting!("deleteCommitLogFilesInterval", store.retention.delete_commit_log_files_interval, while running),
     setting!("deleteFileBatchMax", store.retention.delete_file_batch_max, while running),
@@ -273,6 +286,11 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("commitLogMinBytes", store.retention.min_log_bytes in Bytes, while running),
     setting!("diskMinFreeBytes", store.retention.min_free_bytes in Bytes, while running),
 ];
+
+/// For a setting whose absence means something that no value does.
+fn unless_empty<T>(text: &str, read: fn(&str) -> Result<T, InvalidValue>) -> Result<Option<T>, InvalidValue> {
+    if text.is_empty() { Ok(None) } else { read(text).map(Some) }
+}
 
 fn queue_count(text: &str) -> Result<i32, InvalidValue> {
     let count = i32::read(text).ok().filter(|count| *count as usize <= MAX_QUEUES_PER_TOPIC);

@@ -29,6 +29,9 @@ impl Groups {
         }
         let change = self.clients.consumers.register(data, client, without_sub);
         self.forget_deleted_topics(group);
+        // A member may leave again before the next look at the absences.
+        let topics = data.subscription_data_set.iter().map(|sub| &*sub.topic);
+        meta.absences.lock().end(group, topics.chain([&*names::retry_topic(group)]));
         // They would take messages that nobody gets.
         if let Some(former) = &change.replaced {
             self.end_held_pops(group, &**former, |_| true);

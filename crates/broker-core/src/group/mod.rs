@@ -20,6 +20,7 @@ mod members;
 mod pop_locks;
 mod progress;
 mod rate_window;
+pub(crate) mod readers;
 pub(crate) mod retries;
 mod returns;
 pub(crate) mod skips;

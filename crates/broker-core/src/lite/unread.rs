@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use smol_str::SmolStr;
 
 use super::Lite;
+use super::group::Group;
 use super::state::Parent;
 use super::topic::LiteTopic;
 
@@ -20,6 +21,10 @@ struct Newcomers {
 }
 
 impl Newcomers {
+    fn may_follow(&self, name: &str) -> bool {
+        !self.wildcards.is_empty() || self.subscribed.contains(name)
+    }
+
     /// The offset of a name's first message that some group has not finished. Like a topic without a group, a name that
     /// no group follows is unread.
     fn first_unfinished(&self, parent: &Parent, name: &str, topic: &LiteTopic) -> i64 {
@@ -40,43 +45,118 @@ fn subscribed_without_offset(parent: &Parent) -> HashSet<SmolStr> {
     names
 }
 
+/// Where a group continues in a name, if it waits for the name's messages. A group that no longer subscribes to a name
+/// may only be away, so it waits unless the name `is_abandoned`.
+fn start_of(
+    group: Option<&Group>,
+    is_wildcard: bool,
+    (name, topic): (&str, &LiteTopic),
+    is_abandoned: bool,
+) -> Option<i64> {
+    let offset = group.and_then(|group| topic.offset(group.number));
+    if is_wildcard || group.is_some_and(|group| !group.subscribers(name).is_empty()) {
+        return Some(offset.unwrap_or(topic.span.first));
+    }
+    if is_abandoned { None } else { offset }
+}
+
 impl Lite {
     /// The position of the log before which the lite groups have finished every message of a parent. It is 0 if the
     /// parent has no such group, or this broker cannot tell. Blocks.
     pub(crate) fn finished_before(&self, parent: &str) -> i64 {
         let bound = self.meta.groups.lite_groups().into_iter().filter(|(_, own)| own == parent);
-        let mut groups: Vec<_> = bound.map(|(group, _)| group).collect();
-        if groups.is_empty() || !self.is_active() || self.needs_snapshot() {
+        let groups: Vec<_> = bound.map(|(group, _)| group).collect();
+        if groups.is_empty() || !self.knows_progress() {
             return 0;
         }
-        groups.retain(|group| self.meta.groups.is_wildcard(group));
         // The end first, because the pass may miss what is appended or applied meanwhile.
-        let mut position = self.view(|state| state.applied.unwrap_or_else(|| self.store.max_physical_offset()));
-        let subscribed = self.view(|state| state.parents.get(parent).map(subscribed_without_offset));
-        let newcomers = Newcomers { wildcards: groups, subscribed: subscribed.unwrap_or_default() };
+        let end = self.view(|state| state.applied.unwrap_or_else(|| self.store.max_physical_offset()));
+        let newcomers = self.newcomers(parent, &groups);
+        let first = self.oldest(parent, end, |of_parent, name, topic| {
+            Some((newcomers.first_unfinished(of_parent, name, topic), ()))
+        });
+        first.map_or(end, |(position, ())| position)
+    }
 
-        let (readable_from, mut unfinished) = (self.store.readable_from(parent), Vec::new());
+    /// The oldest message before `end` that one of a parent's `groups` waits for: that group, and a position that is
+    /// not after the message. A name is abandoned if it has no message from `abandoned_before` on. Blocks.
+    pub(crate) fn oldest_held(
+        &self,
+        parent: &str,
+        groups: &[String],
+        abandoned_before: i64,
+        end: i64,
+    ) -> Option<(String, i64)> {
+        if !self.knows_progress() {
+            return Some((groups.first()?.clone(), 0));
+        }
+        let newcomers = self.newcomers(parent, groups);
+        let first = self.oldest(parent, end, |of_parent, name, topic| {
+            // Most names are settled here, so that the work does not grow with groups times names.
+            let is_finished = newcomers.first_unfinished(of_parent, name, topic) >= topic.span.next;
+            if is_finished || !newcomers.may_follow(name) && topic.offset_count() == 0 {
+                return None;
+            }
+            let is_abandoned = topic.span.last_position < abandoned_before;
+            let starts = groups.iter().filter_map(|group| {
+                let is_wildcard = newcomers.wildcards.contains(group);
+                Some((start_of(of_parent.groups.get(&**group), is_wildcard, (name, topic), is_abandoned)?, group))
+            });
+            starts.min()
+        });
+        first.map(|(position, group)| (group.clone(), position))
+    }
+
+    fn knows_progress(&self) -> bool {
+        self.is_active() && !self.needs_snapshot()
+    }
+
+    fn newcomers(&self, parent: &str, groups: &[String]) -> Newcomers {
+        let wildcards = groups.iter().filter(|group| self.meta.groups.is_wildcard(group)).cloned().collect();
+        let subscribed = self.view(|state| state.parents.get(parent).map(subscribed_without_offset));
+        Newcomers { wildcards, subscribed: subscribed.unwrap_or_default() }
+    }
+
+    /// The lowest position before `end` of the messages at the offsets that `first_of` gives for the names, with the
+    /// value that came with that offset.
+    fn oldest<T>(
+        &self,
+        parent: &str,
+        end: i64,
+        first_of: impl Fn(&Parent, &str, &LiteTopic) -> Option<(i64, T)>,
+    ) -> Option<(i64, T)> {
+        let readable_from = self.store.readable_from(parent);
+        let mut oldest = None;
+        let is_older = |oldest: &Option<(i64, T)>, position| position < oldest.as_ref().map_or(end, |(at, _)| *at);
+        let mut unfinished = Vec::new();
         self.pass(parent, |of_parent, range| {
             for (name, topic) in &of_parent.topics[range] {
-                let (offset, span) = (newcomers.first_unfinished(of_parent, name, topic), topic.span);
-                if offset >= span.next || span.last_position < readable_from {
+                let span = topic.span;
+                if span.last_position < readable_from || !is_older(&oldest, span.first_position) {
+                    continue;
+                }
+                let Some((offset, value)) = first_of(of_parent, name, topic) else { continue };
+                if offset >= span.next {
                     continue;
                 }
                 if unfinished.len() < MAX_SEARCHED_NAMES {
-                    unfinished.push((SmolStr::from(&**name), span, offset));
+                    unfinished.push((SmolStr::from(&**name), span, offset, value));
                 } else {
-                    position = position.min(span.first_position);
+                    oldest = Some((span.first_position, value));
                 }
             }
         });
-        for (name, span, offset) in unfinished {
-            if span.first_position >= position {
+        for (name, span, offset, value) in unfinished {
+            if !is_older(&oldest, span.first_position) {
                 continue;
             }
             // A message that cannot be read leaves its whole name unread. The group's next pop reports why.
             let found = self.reader(parent, &name, span).stamp(offset).ok().flatten();
-            position = position.min(found.map_or(span.first_position, |(at, _)| at));
+            let position = found.map_or(span.first_position, |(at, _)| at);
+            if is_older(&oldest, position) {
+                oldest = Some((position, value));
+            }
         }
-        position
+        oldest
     }
 }

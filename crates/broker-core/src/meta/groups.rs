@@ -28,7 +28,7 @@ const PAGE_GROUPS: usize = 10_000;
 
 /// Groups that every broker knows (`SubscriptionGroupManager#init`).
 const SYSTEM_GROUPS: [&str; 8] = [
-    "TOOLS_CONSUMER",
+    names::TOOLS_GROUP,
     "FILTERSRV_CONSUMER",
     "SELF_TEST_C_GROUP",
     "CID_ONS-HTTP-PROXY",

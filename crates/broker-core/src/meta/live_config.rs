@@ -12,7 +12,7 @@ use rocketmq_codec::properties::parse_properties;
 use serde::{Deserialize, Serialize};
 
 use crate::config::BrokerConfig;
-use crate::config::file::{ConfigError, bad_value, without_effect};
+use crate::config::file::{ConfigError, as_listed, bad_value, without_effect};
 use crate::config::settings::{SETTINGS, Setting};
 use crate::error::BrokerError;
 use crate::persist::table_file::TableFile;
@@ -36,8 +36,9 @@ pub(crate) struct Update {
 
 impl Update {
     /// For a setting of the cluster: the value that applies again when it is withdrawn. Empty if there is none.
-    pub(crate) fn replaced_by_cluster(&self) -> Option<&str> {
-        self.is_of_cluster.then_some(&self.instead_of)
+    pub(crate) fn replaced_by_cluster(&self, key: &str) -> Option<&str> {
+        let was_unset = self.instead_of == as_listed(key, "");
+        self.is_of_cluster.then_some(if was_unset { "" } else { &self.instead_of })
     }
 }
 
@@ -72,7 +73,8 @@ impl LiveConfig {
         let started = ArcSwap::from_pointee(config.clone());
         updates.retain(|key, update| {
             let setting = SETTINGS.iter().find(|setting| setting.key == key && setting.changes_while_running);
-            let setting = setting.filter(|setting| (setting.show)(&config) == update.instead_of);
+            let setting =
+                setting.filter(|it| as_listed(key, &(it.show)(&config)) == as_listed(key, &update.instead_of));
             setting.is_some_and(|setting| change(&mut config, setting, &update.value).is_ok())
         });
         Ok(Self { current: ArcSwap::from_pointee(config), started, updates: Mutex::new(updates), file: file.loaded() })
@@ -230,6 +232,17 @@ mod tests {
         let config = crate::config::BrokerConfigFile::parse(text).unwrap().config;
         let file = ConfigFile::new(fs, &clock, &EventSink::default(), Path::new("/store"), "updatedSettings.json");
         LiveConfig::load(config, TableFile::new(file, Parker::new(&clock).unparker())).unwrap()
+    }
+
+    #[test]
+    fn a_change_that_was_stored_instead_of_a_listed_default_still_applies() {
+        let fs = FaultFs::new().process();
+        let live = load(&fs, "fileReservedTime=72\ncleanFileForciblyEnable=true");
+        live.update("fileReservedTime=720\ncleanFileForciblyEnable=false").unwrap();
+        assert!(live.persist());
+        let retention = load(&fs, "").get().store.retention.clone();
+        assert_eq!(retention.file_reserved_time.as_secs(), 720 * 3_600);
+        assert_eq!(retention.clean_file_forcibly_enable, Some(false));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The broker's metadata: settings, topics, groups and offsets.
 
+pub(crate) mod absences;
 pub mod advertised;
 pub mod attributes;
 pub mod checkpoint;
@@ -53,6 +54,7 @@ use crate::persist::config_file::ConfigFile;
 use crate::persist::snapshot::Snapshot;
 use crate::persist::table_file::TableFile;
 use crate::stats::BrokerStats;
+use absences::Absences;
 use advertised::Advertised;
 use checkpoint::TableCheckpoint;
 use cluster::ClusterTable;
@@ -109,6 +111,8 @@ pub struct Meta {
     pub(crate) locks: RebalanceLockManager,
     /// Committed offsets.
     pub(crate) offsets: ConsumerOffsetManager,
+    /// Since when groups have stayed away from their topics.
+    pub(crate) absences: Snapshot<Absences>,
     /// The batches of orderly pops.
     pub(crate) order_infos: Snapshot<OrderInfos>,
     /// Progress of the delay levels.
@@ -161,6 +165,7 @@ impl Meta {
         let delays_lost = "how far delayed messages are delivered: the last ones are duplicated";
         let batches = file("consumerOrderInfo.json").after_flush_of(store);
         let last_backup = file("lastBackup.json");
+        let absences = file("groupAbsences.json");
         let journal = Arc::new(Journal::new(writer.clone()));
         let offsets = file("consumerOffset.json").after_flush_of(store);
         // A pause or a new timing passes the times before it, whose messages have to be on disk first.
@@ -185,6 +190,7 @@ impl Meta {
             creators: Creators::load(table_file("creators.json"), journal.clone())?,
             locks: RebalanceLockManager::load(clocks.clone(), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
+            absences: Snapshot::new(absences.load_or_reset(), absences, None),
             // Without the file, the only effect is that blocked queues open early.
             order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),
             delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
@@ -222,6 +228,7 @@ impl Meta {
             (&self.cluster, OnChange),
             (&self.creators, OnChange),
             (&self.offsets, Periodic),
+            (&self.absences, Periodic),
             (&self.order_infos, Periodic),
             (&self.delay_offsets, Periodic),
             (&self.last_backup, Periodic),
@@ -314,6 +321,7 @@ impl Holder for Meta {
             // `Groups` has the rules for these.
             offsets: _,
             order_infos: _,
+            absences: _,
             // It remembers the deletion for the other replica groups.
             versions: _,
             // A schedule waits for a new topic of the name.

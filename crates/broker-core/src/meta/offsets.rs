@@ -69,6 +69,8 @@ struct State {
     buckets: Buckets,
     /// Topics by group. Every change of those three has to [add its pair](Self::mark_stale).
     stale: HashMap<String, HashSet<String>>,
+    /// Group and topic of the changes that have left `stale` since they were last [taken](ConsumerOffsetManager::take_used).
+    used: HashSet<(String, String)>,
     finished: FinishedTable,
     data_version: DataVersion,
     commits: u64,
@@ -93,6 +95,7 @@ impl State {
                 let generations = self.generations.get(&group).and_then(|topics| topics.get(&topic));
                 let finished = self.finished.of_pair(&group, &topic);
                 self.buckets.put(&format!("{topic}@{group}"), committed, generations, finished);
+                self.used.insert((group.clone(), topic));
             }
         }
     }
@@ -412,6 +415,13 @@ impl ConsumerOffsetManager {
             topics.keys().map(|topic| (group.clone(), topic.clone())).collect::<Vec<_>>()
         };
         table.groups.iter().flat_map(of_group).collect::<Vec<_>>().into_iter()
+    }
+
+    /// Each group with each topic on which its offsets or their owners have changed since the last call.
+    pub(crate) fn take_used(&self) -> HashSet<(String, String)> {
+        let mut table = self.table.lock();
+        table.refresh_buckets();
+        std::mem::take(&mut table.used)
     }
 
     /// All that the group committed on the topic.

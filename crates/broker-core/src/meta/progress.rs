@@ -19,8 +19,10 @@ use super::schedules::progress::ScheduleProgress;
 /// of 0.7.0 or before ignores them.
 const CUTOFFS: u32 = 256;
 const DELETIONS: u32 = 257;
+const HOLDS: u32 = 258;
+const ABSENCES: u32 = 259;
 
-/// Log positions by topic.
+/// Log positions or times by name.
 type Positions = Arc<BTreeMap<String, i64>>;
 
 fn digest(table: &Positions) -> u64 {
@@ -54,6 +56,12 @@ pub struct Progress {
     /// By topic, the log position before which its messages have expired or were purged; `None` from a master without those.
     #[serde(default)]
     pub cutoffs: Option<Positions>,
+    /// What the master [holds](rocketmq_store::Holds) at `expiry_ms`; empty from a master that holds nothing.
+    #[serde(default)]
+    pub holds: Positions,
+    /// Since when groups have stayed away from their topics, by `topic@group`.
+    #[serde(default)]
+    pub absences: Positions,
     /// When the master's messages came out of a backup, if they did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_ms: Option<i64>,
@@ -80,15 +88,26 @@ pub struct Progress {
 }
 
 impl Progress {
+    /// The tables that are sent only when they have changed, with their numbers.
+    fn tables(&mut self) -> [(u32, Option<&mut Positions>); 4] {
+        [
+            (CUTOFFS, self.cutoffs.as_mut()),
+            (DELETIONS, Some(&mut self.deletions)),
+            (HOLDS, Some(&mut self.holds)),
+            (ABSENCES, Some(&mut self.absences)),
+        ]
+    }
+
     /// Leaves out what a slave with these digests has.
     pub(crate) fn leave_out(&mut self, known: &Digests) {
-        self.unchanged = self.offsets.leave_out(known);
-        for (number, table) in [(CUTOFFS, self.cutoffs.as_mut()), (DELETIONS, Some(&mut self.deletions))] {
+        let mut unchanged = self.offsets.leave_out(known);
+        for (number, table) in self.tables() {
             if let Some(table) = table.filter(|table| known.get(&number).is_some_and(|known| *known == digest(table))) {
                 *table = Positions::default();
-                self.unchanged.insert(number);
+                unchanged.insert(number);
             }
         }
+        self.unchanged = unchanged;
     }
 }
 
@@ -114,7 +133,7 @@ impl KnownProgress {
         let unchanged = take(&mut progress.unchanged);
         progress.offsets.complete(&unchanged, &self.offsets);
         self.offsets = progress.offsets.clone();
-        for (number, table) in [(CUTOFFS, progress.cutoffs.as_mut()), (DELETIONS, Some(&mut progress.deletions))] {
+        for (number, table) in progress.tables() {
             let Some(table) = table else { continue };
             if unchanged.contains(&number)
                 && let Some((known, _)) = self.tables.get(&number)

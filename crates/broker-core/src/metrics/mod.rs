@@ -5,6 +5,7 @@ pub mod clients;
 pub mod cluster;
 pub mod consume_stats;
 pub mod delivery_state;
+mod holds;
 pub mod in_sync;
 mod lag;
 pub mod lite;

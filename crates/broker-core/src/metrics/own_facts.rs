@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::backup_age::backup_overdue_ms;
+use super::holds::notable_backlogs;
 use super::schedules::blocked_schedules;
 use super::sends::send_obstacle;
 use crate::context::Core;
@@ -44,6 +45,10 @@ pub struct OwnFacts {
     last_removal_reason: String,
     /// The topics with a retention attribute that has no effect.
     ignored_retention: String,
+    /// A JSON list of the groups that take much space, keep messages beyond their retention, or are forgotten soon.
+    backlogs: Option<String>,
+    /// Whether a full disk removes unread messages.
+    removes_unread: bool,
     blocked_schedules: usize,
     blocked_schedule_causes: String,
     /// 0 if there has been none.
@@ -82,6 +87,8 @@ pub(super) fn own_facts(core: &Core) -> OwnFacts {
         removed_messages,
         last_removal_reason,
         ignored_retention: ignored_retention(core),
+        backlogs: notable_backlogs(core),
+        removes_unread: config.store.retention.clean_file_forcibly_enable == Some(true),
         blocked_schedules: blocked.len(),
         blocked_schedule_causes: blocked[..blocked.len().min(NAMED_SCHEDULES)].join(", "),
         last_backup_timestamp: last_backup_ms.unwrap_or(0),

@@ -8,6 +8,7 @@ use rocketmq_codec::language_code;
 
 use super::backup_age::backup_overdue_ms;
 use super::cluster::ClusterView;
+use super::holds::write_holds;
 use super::lag::write_lags;
 use super::quotas::write_quotas;
 use super::replication::write_replication;
@@ -67,6 +68,7 @@ fn broker_page(core: &Core, cluster: &ClusterView, certificates: &BTreeMap<Strin
     write_messages(&mut page, &topics);
     write_clients(core, &mut page);
     write_lags(core, &mut page);
+    write_holds(core, &mut page);
     write_transactions(core, &mut page, &topics);
     write_storage(core, &mut page);
     write_timers(core, &mut page);
@@ -106,7 +108,7 @@ fn write_node(core: &Core, page: &mut Page, certificates: &BTreeMap<String, i64>
     let Ok(disk) = core.store.disk_usage() else { return };
     let ratio = |percent: u32| f64::from(percent) / 100.0;
     page.gauge("rocketmq_disk_used_ratio", "The used part of the store's fullest disk", ratio(disk.percent()));
-    let help = "The used part above which the oldest messages are deleted, read or not";
+    let help = "The used part above which messages are removed before they have expired";
     page.gauge("rocketmq_disk_limit_ratio", help, ratio(disk.limit_percent));
     page.gauge("rocketmq_disk_available_bytes", "Free bytes on the commit log's disk", disk.available_bytes as f64);
 }

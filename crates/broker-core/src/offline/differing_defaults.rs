@@ -72,6 +72,25 @@ const DIFFERING_DEFAULTS: &[DifferingDefault] = &[
         remedy: "keep that, or set slaveReadEnable=false",
     },
     DifferingDefault {
+        key: "flushDiskType",
+        is_felt_by: |Migrated { config, .. }| config.replication.acknowledges_only_copy(),
+        effect: "a send is acknowledged once it is on disk, because it waits for no replica. Apache's broker \
+                 acknowledges it from the page cache",
+        remedy: "keep that, or set flushDiskType=ASYNC_FLUSH, with which a power failure can lose acknowledged messages",
+    },
+    DifferingDefault {
+        key: "fileReservedTime",
+        is_felt_by: |_| true,
+        effect: "messages that a group has not finished are kept for longer than 72 hours. Apache's broker deletes them",
+        remedy: "keep that, and delete the groups that nobody uses; or set fileReservedTime=72",
+    },
+    DifferingDefault {
+        key: "cleanFileForciblyEnable",
+        is_felt_by: |_| true,
+        effect: "a disk that is full of unread messages refuses sends. Apache's broker deletes the oldest ones",
+        remedy: "keep that, or set cleanFileForciblyEnable=true",
+    },
+    DifferingDefault {
         key: "metricsPromExporterHost",
         is_felt_by: |Migrated { config, .. }| config.metrics_exporter_type == MetricsExporterType::Prom,
         effect: "metrics are served on 127.0.0.1 only. Apache's broker serves them on brokerIP1",
@@ -170,8 +189,12 @@ mod tests {
 
     #[test]
     fn a_difference_is_named_where_it_is_felt_until_the_file_sets_the_value() {
-        assert_eq!(named("", false), "bindAddress brokerIP1 brokerRole timerMaxDelaySec");
-        let settled = "bindAddress=0.0.0.0 brokerIP1=mq1 brokerIP2=mq1 brokerRole=ASYNC_MASTER timerMaxDelaySec=259200";
+        assert_eq!(
+            named("", false),
+            "bindAddress brokerIP1 brokerRole flushDiskType fileReservedTime cleanFileForciblyEnable timerMaxDelaySec"
+        );
+        let settled = "bindAddress=0.0.0.0 brokerIP1=mq1 brokerIP2=mq1 brokerRole=ASYNC_MASTER timerMaxDelaySec=259200 \
+            flushDiskType=ASYNC_FLUSH fileReservedTime=72 cleanFileForciblyEnable=true";
         for (more, has_priority_topics, expected) in [
             ("", false, ""),
             ("brokerRole=SYNC_MASTER", false, "inSyncReplicas"),
@@ -188,7 +211,8 @@ mod tests {
 
     #[test]
     fn a_default_in_the_list_of_a_running_broker_counts_as_unset() {
-        let listed = "bindAddress=10.0.0.1\nbrokerIP1=mq1\nbrokerIP2=mq1\nhaListenPort=10912\ntimerMaxDelaySec=60\ninSyncReplicas=1";
+        let listed = "bindAddress=10.0.0.1\nbrokerIP1=mq1\nbrokerIP2=mq1\nhaListenPort=10912\ntimerMaxDelaySec=60\ninSyncReplicas=1\n\
+            flushDiskType=SYNC_FLUSH\nfileReservedTime=48\ncleanFileForciblyEnable=false";
         for (role, expected) in [("SYNC_MASTER", "inSyncReplicas"), ("ASYNC_MASTER", "brokerRole")] {
             assert_eq!(named(&without_defaults(&format!("{listed}\nbrokerRole={role}")), false), expected);
         }

@@ -358,7 +358,12 @@ impl Writer {
             self.meta.topics.forget_queues(topic);
             return Refusal::new(response_code::SERVICE_NOT_AVAILABLE, error.to_string());
         }
-        let cause = with_causes(error);
+        let mut cause = with_causes(error);
+        if error.is_storage_full()
+            && let Some(holder) = self.stats.holds.largest()
+        {
+            cause = format!("{cause}; {holder}");
+        }
         // Apache's guess, where it is right.
         let guess = if error.is_storage_full() {
             "It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, \

@@ -39,6 +39,7 @@ impl Driver {
             Self { core: Arc::new(core), inventory, rounds: RwLock::default(), has_foreign_progress: true.into() };
         expiry::connect(&driver.core);
         super::read_offsets::connect(&driver.core);
+        super::holds::connect(&driver.core);
         driver.report_losses()?;
         for follower in driver.followers() {
             // A broker has to start on a full disk. The service repeats and reports a failure.
@@ -143,6 +144,8 @@ impl Driver {
         let durably = self.has_foreign_progress.load(Ordering::Acquire);
         let expiry = expiry::of_master(&progress);
         states(&self.core).try_for_each(|(_, state)| state.adopt(writer, &mut progress, durably))?;
+        // Before the time, which must not apply with the holds of an earlier one.
+        super::holds::adopt(&self.core, std::mem::take(&mut progress.holds), progress.expiry_ms);
         *self.core.master_expiry.lock() = expiry;
         writer.replicas.upstream.lock().log_start = progress.log_start;
         if durably {

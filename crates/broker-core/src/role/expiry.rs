@@ -20,10 +20,13 @@ pub(super) fn connect(core: &Arc<Core>) {
     core.store.set_expiry(move || weak.upgrade().map_or(NOTHING, |core| current(&core)));
 }
 
+/// An elected broker leads before it publishes its role, and lets messages expire in between.
+pub(super) fn decides_itself(core: &Core) -> bool {
+    core.meta.is_master() || core.writer.replicas.is_leading()
+}
+
 fn current(core: &Core) -> Expiry {
-    // An elected broker leads before it publishes its role, and lets messages expire in between.
-    let is_master = core.meta.is_master() || core.writer.replicas.is_leading();
-    if is_master {
+    if decides_itself(core) {
         return by_own_clock(core);
     }
     let of_master = *core.master_expiry.lock();

@@ -7,6 +7,7 @@ mod expiry;
 pub(crate) mod foreign;
 pub mod fresh_copy;
 pub mod gate;
+mod holds;
 mod indexes;
 mod inventory;
 mod left_over;
@@ -115,7 +116,7 @@ impl Runtime {
         (config.broker_id, config.replication.broker_role) = (1, Some(BrokerRole::Slave));
         config.replication.master_address = vec![String::new()];
         let retention = &mut config.store.retention;
-        (retention.clean_file_forcibly_enable, retention.min_free_bytes) = (false, None);
+        (retention.clean_file_forcibly_enable, retention.min_free_bytes) = (Some(false), None);
         let local = SocketAddr::new(config.bind_address, 0);
         let runtime = Self::open(config, fs, clocks, RouteUpdates::channel().0)?;
         runtime.core.store.set_retention_guard(|_| Ok(true));

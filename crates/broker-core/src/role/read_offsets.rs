@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use rocketmq_store::ReadOffsets;
 
+use super::{expiry, holds};
 use crate::context::Core;
+use crate::group::readers::Readers;
 use crate::message::queue_entries::first_offset_from;
 use crate::names;
 use crate::ops::lite::ack::is_lite_group;
@@ -16,23 +18,27 @@ pub(super) fn connect(core: &Arc<Core>) {
     core.store.set_read_offsets(move || weak.upgrade().map(|core| current(&core)).unwrap_or_default());
 }
 
-/// The lowest offsets of the groups of each topic. A topic has read nothing if it has no group, or readers whose
-/// progress the broker does not know.
+/// The lowest offsets of the known groups of each topic. A topic has read nothing if it has no such group, or readers
+/// whose progress the broker does not know.
 fn current(core: &Core) -> ReadOffsets {
-    let Core { meta, clients, groups, .. } = core;
+    let Core { store, meta, clients, groups, .. } = core;
+    let mut readers = groups.readers();
+    // After the offsets: a pop has its checkpoint before it moves one.
+    let knows_pops = groups.checkpoints.lower_to_open(&mut readers);
+    let mut untracked =
+        if knows_pops && expiry::decides_itself(core) { BTreeSet::new() } else { held_further(core, &readers) };
     let mut lowest = ReadOffsets::new();
-    for (group, topic) in meta.offsets.pairs() {
-        let own = meta.offsets.on_topic(&group, &topic);
-        lower(&mut lowest, topic, &own);
+    for (topic, reader) in readers.into_values().flatten() {
+        lower(&mut lowest, topic, &reader.offsets);
     }
     for parent in meta.topics.all().iter().filter(|topic| topic.is_lite()) {
         lower(&mut lowest, parent.name().to_owned(), &of_lite_groups(core, parent.name()));
     }
-    // After the offsets: a pop has its checkpoint before it moves one.
-    groups.checkpoints.lower_to_open(&mut lowest);
-    let mut untracked = BTreeSet::new();
+    // Traces that nobody reads must not stop the sends.
+    let all_traces = || store.queues_of(names::TRACE_TOPIC).iter().map(|queue| (queue.queue_id(), i64::MAX)).collect();
+    lowest.entry(names::TRACE_TOPIC.to_owned()).or_insert_with(all_traces);
     for (group, view) in clients.consumers.views() {
-        if is_lite_group(core, &group) {
+        if is_lite_group(core, &group) || names::is_onlooker(&group) {
             continue;
         }
         let is_broadcasting = clients.consumers.is_broadcasting(&group);
@@ -45,6 +51,15 @@ fn current(core: &Core) -> ReadOffsets {
         (topic.name().to_owned(), lowest.remove(topic.name()).filter(|_| is_tracked).unwrap_or_default())
     });
     with_offsets.collect()
+}
+
+/// The topics of which the master holds older messages than the offsets show. It also knows the pops in flight.
+fn held_further(core: &Core, readers: &Readers) -> BTreeSet<String> {
+    let own = holds::holds_of(&core.store, &holds::of_readers(&core.store, readers));
+    let (of_master, _) = holds::for_slaves(core);
+    let is_lite = |topic: &str| core.meta.topics.select(topic).is_some_and(|topic| topic.is_lite());
+    let further = of_master.iter().filter(|(topic, from)| own.get(*topic).is_none_or(|own| own > from));
+    further.map(|(topic, _)| topic.clone()).filter(|topic| !is_lite(topic)).collect()
 }
 
 /// Adds the offsets of a further reader of a topic.

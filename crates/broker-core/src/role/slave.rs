@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
-use rocketmq_store::{Expiry, IncomingObject, MessageStore, StoreError};
+use rocketmq_store::{Expiry, Holds, IncomingObject, MessageStore, StoreError};
 
 pub use super::replay::Named;
 use super::snapshot::Tables;
@@ -212,6 +212,7 @@ impl Runtime {
 
     /// For a slave that copies a log without reaching the master's main port, and so never learns what has expired there.
     pub fn expire_by_own_clock(&self) {
+        super::holds::adopt(&self.core, Holds::default(), None);
         *self.core.master_expiry.lock() = Expiry::OwnClock;
     }
 

@@ -7,8 +7,8 @@ use rocketmq_codec::operation::Operation;
 use rocketmq_store::StoreError;
 use serde::{Deserialize, Serialize};
 
-use super::expiry;
 use super::states::{owner_of, states};
+use super::{expiry, holds};
 use crate::context::Core;
 use crate::meta::creators::CreatorTable;
 use crate::meta::offset_tables::Digests;
@@ -100,15 +100,19 @@ impl Tables {
 pub(crate) fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
     let (Core { store, writer, .. }, mut progress) = (core, Progress::default());
     states(core).for_each(|(_, state)| state.share(writer, &mut progress));
+    // Before the holds, so that they are at least as recent as those by which the files before it were deleted.
+    let log_start = store.min_physical_offset();
+    let (holds, valid_until_ms) = holds::for_slaves(core);
+    progress.holds = holds;
     progress.leave_out(known);
     let queues = if with_queue_ends { store.queues() } else { Vec::new() };
     let ends = queues.iter().map(|queue| (queue.topic().to_owned(), queue.queue_id(), store.offsets(queue).1));
     Progress {
-        expiry_ms: expiry::time_for_slaves(core),
+        expiry_ms: expiry::time_for_slaves(core).map(|now_ms| now_ms.min(valid_until_ms)),
         queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
         replica_groups: core.config().placement.groups.len(),
         is_full: matches!(store.writable(), Err(StoreError::DiskFull { .. })),
-        log_start: store.min_physical_offset(),
+        log_start,
         log_end: store.max_physical_offset(),
         ..progress
     }

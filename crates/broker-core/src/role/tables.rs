@@ -107,6 +107,7 @@ impl DerivedState for ChangeLog {
         progress.restored_ms = store.restored_ms();
         progress.doubts = store.doubts();
         progress.backup_ms = meta.last_backup.lock().time_ms;
+        progress.absences = meta.absences.lock().all();
     }
 
     fn adopt(&self, writer: &Writer, progress: &mut Progress, durably: bool) -> Attempt {
@@ -121,6 +122,7 @@ impl DerivedState for ChangeLog {
         store.set_restored_ms(progress.restored_ms);
         store.set_doubts(std::mem::take(&mut progress.doubts));
         meta.last_backup.lock().time_ms = progress.backup_ms;
+        meta.absences.lock().replace(take(&mut progress.absences), writer.clock.now_ms());
         store.raise_cutoffs(&progress.cutoffs.take().unwrap_or_default())?;
         meta.offsets.replace(take(&mut progress.offsets));
         meta.locks.replace(take(&mut progress.locks));

@@ -5,6 +5,7 @@
 pub(crate) mod half_messages;
 pub mod health;
 pub mod history;
+pub(crate) mod holds;
 pub(crate) mod item;
 pub(crate) mod measures;
 pub(crate) mod page;
@@ -28,6 +29,7 @@ use crate::persist::snapshot::Snapshot;
 use half_messages::HalfMessages;
 use health::Health;
 use history::{History, Totals};
+use holds::HoldReports;
 use item::{Sample, Sampler, StatsItem};
 use measures::Measures;
 use put_times::PutTimes;
@@ -49,6 +51,7 @@ pub struct BrokerStats {
     pub(crate) timers: TimerStats,
     /// Dropped messages and stalled services.
     pub health: Health,
+    pub(crate) holds: HoldReports,
     /// Histograms; kept only while metrics are served.
     pub(crate) measures: Option<Arc<Measures>>,
     /// When the counters were sampled.
@@ -107,6 +110,7 @@ impl BrokerStats {
             half_messages: Snapshot::new(halves.load_or_reset(), halves, None),
             timers: TimerStats::load(file("timermetrics")),
             health: Health::new(config.events.clone()),
+            holds: HoldReports::default(),
             measures: (config.metrics_exporter_type == MetricsExporterType::Prom)
                 .then(|| Arc::new(Measures::new(clock))),
             sampler: Mutex::new(Sampler::new(uptime_ms(&**clock))),
@@ -265,6 +269,8 @@ impl Holder for BrokerStats {
             measures: _,
             sampler: _,
             history: _,
+            // It is made anew every few seconds.
+            holds: _,
         } = self;
         let Deleted::Topic(topic) = deletion.of else { return };
         half_messages.lock().forget(topic);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rocketmq_broker_core::names::TOOLS_GROUP;
 use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::pull::{OnPulled, PullRequest, Pulled, hold};
 use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
@@ -12,9 +13,6 @@ use rocketmq_codec::{
 use rocketmq_remoting::reply::{Handled, header};
 
 use super::context::Call;
-
-/// The statistics of reads without a group count for this one, which every broker has.
-const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
 
 /// Once the responses to one read of a connection have this many bytes, further pulls get no more than
 /// [`CROWDED_TRANSFER_BYTES`] each, so that a burst of pulls cannot grow the heap.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{History, RemovalCause, Shares};
+use super::{History, Holds, Keep, RemovalCause, Shares};
 use crate::StoreError;
 use crate::archive::{LogFileCopy, Portion};
 use crate::get::Boundary;
@@ -33,7 +33,10 @@ pub(crate) struct Deletion<'a> {
     pub(crate) now_ms: i64,
     /// The log's retention.
     pub(crate) of_log: Duration,
+    pub(crate) holds: &'a Holds,
     pub(crate) is_disk_full: bool,
+    /// Whether messages may be lost if the disk has no room for their copy.
+    pub(crate) may_give_up: bool,
     /// `None` if the file has expired.
     pub(crate) shares: Option<&'a Shares>,
 }
@@ -45,10 +48,12 @@ pub(crate) enum Progress {
     Done,
     /// Another step is needed.
     Copying,
+    /// The file stays, because the disk has no room for a copy of the messages that outlive it.
+    NoRoom,
 }
 
 impl Archiving {
-    /// Works on the log's first file. On a full disk it gives up what it cannot copy, unless that waits for a repair.
+    /// Works on the log's first file. On a full disk it may give up what it cannot copy, unless that waits for a repair.
     pub(crate) fn step(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Progress, StoreError> {
         let log_file = history.log_start();
         let truncations = history.state.lock().truncations;
@@ -60,8 +65,10 @@ impl Archiving {
         }
         if self.copy.is_none() {
             let wanted = self.choose(history, deletion)?;
-            if self.has_no_room {
-                self.has_no_room = false;
+            if std::mem::take(&mut self.has_no_room) {
+                if !deletion.may_give_up && !wanted.is_empty() {
+                    return Ok(Progress::NoRoom);
+                }
                 for portion in wanted {
                     self.give_up(portion);
                 }
@@ -82,7 +89,7 @@ impl Archiving {
         Ok(Progress::Copying)
     }
 
-    /// Whether a full disk has refused the last copy, whose messages the next step gives up.
+    /// Whether a full disk has refused the last copy, which the next step does not repeat.
     pub(crate) fn has_no_room(&self) -> bool {
         self.has_no_room
     }
@@ -120,15 +127,20 @@ impl Archiving {
 
     /// Returns what is to be copied, and notes what is lost with the file.
     fn choose(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Vec<Portion>, StoreError> {
-        let Deletion { now_ms, of_log, shares, .. } = deletion;
+        let Deletion { now_ms, of_log, holds, shares, .. } = deletion;
         let rules = history.rules();
         let mut wanted = Vec::new();
-        let kept_from_ms =
-            |topic: &str| history.kept_from_ms(now_ms, rules.get(topic).map_or(of_log, |keep| keep.time(of_log)));
+        let log_file = self.log_file;
+        let is_held = |topic: &str| holds.get(topic).is_some_and(|from| *from <= log_file);
+        let kept_from_ms = |topic: &str| match rules.get(topic).copied().unwrap_or(Keep::AtLeast(of_log)) {
+            Keep::AtLeast(_) if is_held(topic) => i64::MIN,
+            keep => history.kept_from_ms(now_ms, keep.time(of_log)),
+        };
+        let outliving: BTreeSet<_> = rules.keys().chain(holds.keys().filter(|topic| is_held(topic))).collect();
         // What a finished copy has left out stays lost.
         self.given_up.retain(|topic, _| self.done.contains(topic));
         let claimed: BTreeSet<_> = shares.iter().flat_map(|shares| &shares.claims).map(|claim| &claim.topic).collect();
-        for topic in rules.keys().filter(|topic| !claimed.contains(topic)) {
+        for topic in outliving.difference(&claimed) {
             wanted.extend(self.portion(history, topic, kept_from_ms(topic))?);
         }
         let Some(Shares { cause, claims }) = shares else { return Ok(wanted) };

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rocketmq_env::Clock;
 
-use super::{History, Keep, RetentionRules, State};
-use crate::StoreError;
+use super::{History, Holds, Keep, RetentionRules, State};
 use crate::cutoffs::COPIES_SUFFIX;
+use crate::{RetentionConfig, StoreError};
 
 /// A start raises the cutoffs again by itself, so the file matters only if the rules or the clock have changed by then.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -43,6 +43,17 @@ impl Expiry {
     }
 }
 
+/// What one round of expiry goes by.
+#[derive(Debug)]
+pub(crate) struct ExpiryRound {
+    /// See [`Expiry::time`].
+    pub(crate) now_ms: i64,
+    pub(crate) log_end: i64,
+    /// The log's retention.
+    pub(crate) of_log: Duration,
+    pub(crate) holds: Holds,
+}
+
 /// The first millisecond of the `time` that ends at `now_ms`.
 fn start_ms(now_ms: i64, time: Duration) -> i64 {
     now_ms.saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).saturating_add(1)
@@ -68,16 +79,21 @@ impl History {
         self.expiry.read().as_ref().map(|source| source()).unwrap_or_default()
     }
 
+    /// The holds that count under these settings. The owner may read the store for them, so no lock must be held.
+    pub(crate) fn holds(&self, config: &RetentionConfig) -> Holds {
+        // The owner is asked in any case, because that keeps what it reports about its readers up to date.
+        let holds = self.holds.read().as_ref().map(|source| source()).unwrap_or_default();
+        if config.keeps_held { holds } else { Holds::default() }
+    }
+
     /// One round over the topics. An archived topic without a rule has the log's retention, if it `exists`.
     pub(crate) fn expire(
         &self,
         clock: &dyn Clock,
-        expiry: Expiry,
-        of_log: Duration,
+        &ExpiryRound { now_ms, log_end, of_log, ref holds }: &ExpiryRound,
         exists: impl Fn(&str) -> bool,
     ) -> Result<(), StoreError> {
         let rules = self.rules();
-        let (now_ms, log_end) = expiry.time(clock);
         let is_exact = |topic: &str| matches!(rules.get(topic), Some(Keep::Exactly(_)));
         let mut archived = self.archived_topics();
         archived.retain(|topic| !is_exact(topic) && exists(topic));
@@ -86,8 +102,11 @@ impl History {
         let others = archived.iter().map(|topic| (topic, rules.get(topic).copied().unwrap_or(Keep::AtLeast(of_log))));
         let mut outcome = Ok(());
         for (topic, keep) in exact.chain(others) {
-            // Without an exact retention, a message stays at least as long as its log file.
-            let limit = if matches!(keep, Keep::Exactly(_)) { log_end } else { self.log_start().min(log_end) };
+            let limit = match keep {
+                Keep::Exactly(_) => log_end,
+                // A message stays at least as long as its log file, and as long as it is held.
+                Keep::AtLeast(_) => self.log_start().min(log_end).min(holds.get(topic).copied().unwrap_or(i64::MAX)),
+            };
             // One topic's failure must not hold up the others.
             let expired =
                 self.expire_topic(&mut self.state.lock(), topic, self.kept_from_ms(now_ms, keep.time(of_log)), limit);
@@ -145,8 +164,9 @@ impl History {
         if state.oldest_ms.get(topic).is_some_and(|oldest| *oldest >= before_ms) {
             return Ok(());
         }
-        // A topic whose messages have all expired has no oldest one, and would be searched in every round.
-        if !self.queues.has_readable(topic) {
+        // A topic whose messages have all expired has no oldest one, and would be searched in every round. So would a
+        // topic whose oldest ones are held.
+        if !self.queues.has_readable(topic) || limit <= self.cutoffs.of(topic) {
             return Ok(());
         }
         let position = self.position_at(topic, before_ms)?.min(limit);

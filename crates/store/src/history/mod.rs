@@ -25,12 +25,13 @@ use crate::integrity::Integrity;
 use crate::queue::Queue;
 use crate::queues::Queues;
 pub(crate) use archiving::{Archiving, Deletion, Progress};
+pub(crate) use expiry::ExpiryRound;
 pub use expiry::{Expiry, ExpiryLimits};
 use ledger::Ledger;
 pub use ledger::TopicSize;
 pub use read::TopicUsage;
 pub use shares::ReadOffsets;
-pub(crate) use shares::{Shares, Shortage};
+pub(crate) use shares::{Remedy, Shares, Shortage};
 
 /// How long a topic's messages are kept after they were stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +54,10 @@ impl Keep {
 
 /// The topics that have a retention of their own.
 pub type RetentionRules = Arc<BTreeMap<String, Keep>>;
+
+/// By topic: the start of the log file with the oldest message that a reader has yet to finish. From there on the
+/// topic's messages do not expire, unless it has an [exact](Keep::Exactly) retention.
+pub type Holds = Arc<BTreeMap<String, i64>>;
 
 type Source<T> = RwLock<Option<Box<dyn Fn() -> T + Send + Sync>>>;
 
@@ -96,6 +101,7 @@ pub(crate) struct History {
     pub(crate) rules: Source<RetentionRules>,
     pub(crate) expiry: Source<Expiry>,
     pub(crate) read_offsets: Source<ReadOffsets>,
+    pub(crate) holds: Source<Holds>,
     /// Counts that the store's owner has not taken yet.
     pub(crate) removals: Mutex<BTreeMap<(String, RemovalCause), i64>>,
     /// The topics with objects that no manifest listed at the start.
@@ -144,6 +150,7 @@ impl History {
             rules,
             expiry,
             read_offsets,
+            holds: Source::default(),
             removals,
             cold: ColdReads::default(),
             rescued,

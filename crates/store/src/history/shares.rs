@@ -1,5 +1,5 @@
 //! Who loses messages when space is short: first the expired ones go, then those that all readers have finished, and
-//! last the oldest of the largest topic.
+//! last, if the operator allows it, the oldest of the largest topic.
 //!
 //! All topics share the log, which shrinks only at its start. So whatever is not to go yet moves from its first file to
 //! the archive.
@@ -37,6 +37,17 @@ pub(crate) enum Shortage {
     DiskFull { has_refused_copy: bool },
     /// The disk is full, and no log file can be deleted. Freeing one of these amounts would end a part of the trouble.
     OnlyArchiveLeft { needs: [u64; 2] },
+}
+
+/// What [`History::share_out`] has decided.
+#[derive(Debug)]
+pub(crate) enum Remedy {
+    /// The archive has made room, so the disk has to be measured again.
+    MadeRoom,
+    /// The log's first file may go.
+    Delete(Shares),
+    /// Nothing may go that would free space.
+    Nothing,
 }
 
 /// What a topic keeps of its messages in the log's first file.
@@ -109,8 +120,13 @@ impl RemovalCause {
 
 impl History {
     /// Decides who pays for the next space. If that is the archive, it removes up to about a log file's size from
-    /// there, and returns `None`: the disk has to be measured again. `of_log` is the log's retention.
-    pub(crate) fn share_out(&self, shortage: Shortage, of_log: Duration) -> Result<Option<Shares>, StoreError> {
+    /// there. `of_log` is the log's retention.
+    pub(crate) fn share_out(
+        &self,
+        shortage: Shortage,
+        of_log: Duration,
+        may_remove_unread: bool,
+    ) -> Result<Remedy, StoreError> {
         let is_limit = matches!(shortage, Shortage::LogTooLarge { .. });
         let cause = if is_limit { RemovalCause::LogTooLarge } else { RemovalCause::DiskFull };
         let mut shares = Shares { cause, claims: self.claims(cause, of_log)? };
@@ -118,6 +134,7 @@ impl History {
         let other_files = (self.log.files().segments().len() as u64).saturating_sub(1) * file_bytes;
         let claimed: u64 = shares.claims.iter().map(Claim::size).sum();
         let mut spared = other_files / SMALL_PART;
+        let mut is_log_needed = false;
         let excess = match shortage {
             Shortage::LogTooLarge { max_bytes } => {
                 spared = spared.min(max_bytes / SMALL_PART);
@@ -132,9 +149,10 @@ impl History {
                     for claim in &mut shares.claims {
                         claim.share = Share::All;
                     }
-                    return Ok(Some(shares));
+                    return Ok(Remedy::Delete(shares));
                 }
                 let excess = (needed + used / SMALL_PART).saturating_sub(used);
+                is_log_needed = excess > 0;
                 // After a refusal one object goes at a time, until the copy fits.
                 let least = if has_refused_copy { 1 } else { 0 };
                 let most = claimed.saturating_sub(spared);
@@ -150,28 +168,71 @@ impl History {
                 let above_small = archived.saturating_sub((other_files + file_bytes) / SMALL_PART);
                 let excess = helpful.fold(above_small, u64::max);
                 if excess == 0 {
-                    return Ok(Some(shares));
+                    return Ok(Remedy::Nothing);
                 }
                 excess
             }
         };
         // Unread messages go only if no topic's oldest object can go that all its readers have finished.
-        let mut has_removed = self.remove_read(&shares)?;
-        if !has_removed {
-            has_removed = self.take_from_largest(&mut shares, excess)?;
-        }
-        if has_removed {
+        if self.remove_read(&shares)? || may_remove_unread && self.take_from_largest(&mut shares, excess)? {
             self.archive.tidy()?;
-            return Ok(None);
+            return Ok(Remedy::MadeRoom);
         }
-        shares.spare_smallest(spared);
-        Ok(Some(shares))
+        if may_remove_unread || !is_log_needed {
+            shares.spare_smallest(spared);
+            return Ok(Remedy::Delete(shares));
+        }
+        // Moving a log that is nearly all unread to the archive would take long and free nothing.
+        let is_worth_copying = self.unread_in_first_file(&shares)? <= file_bytes - file_bytes / SMALL_PART;
+        Ok(if is_worth_copying { Remedy::Delete(shares) } else { Remedy::Nothing })
+    }
+
+    /// A size limit of the log also bounds the messages that only a hold keeps, apart from the tenth that small topics
+    /// have beside the log. Removes the oldest object that was stored before `kept_from_ms`, if that limit is passed,
+    /// and returns whether it has.
+    pub(crate) fn limit_held(&self, log_bytes: u64, max_bytes: u64, kept_from_ms: i64) -> Result<bool, StoreError> {
+        let rules = self.rules();
+        let mut topics = self.archived_topics();
+        topics.retain(|topic| !rules.contains_key(topic));
+        let archived: u64 = topics.iter().map(|topic| self.archive.catalog().bytes_of(topic)).sum();
+        if log_bytes + archived <= max_bytes.saturating_add(max_bytes / SMALL_PART) {
+            return Ok(false);
+        }
+        let overdue_from = |topic: &String| {
+            let oldest = self.archive.catalog().objects_of(topic).next().cloned()?;
+            let is_overdue = oldest.description.runs.iter().all(|run| run.last.store_timestamp < kept_from_ms);
+            is_overdue.then_some(oldest.description.log_file)
+        };
+        let Some((_, topic)) = topics.iter().filter_map(|topic| Some((overdue_from(topic)?, topic))).min() else {
+            return Ok(false);
+        };
+        let claim = self.claim(topic.clone(), self.read_offsets().remove(topic).unwrap_or_default())?;
+        let removed = self.remove_oldest(&claim, RemovalCause::LogTooLarge, |_| true)?;
+        self.archive.tidy().map(|()| removed.is_some())
+    }
+
+    fn read_offsets(&self) -> ReadOffsets {
+        self.read_offsets.read().as_ref().map(|source| source()).unwrap_or_default()
+    }
+
+    /// What a copy of the unread messages in the log's first file would take.
+    fn unread_in_first_file(&self, shares: &Shares) -> Result<u64, StoreError> {
+        let end = self.log_start() + self.log.files().segment_bytes() as i64;
+        let mut bytes = 0;
+        for claim in shares.claims.iter().filter(|claim| claim.unread_in_log > 0) {
+            for queue in self.queues.of_topic(&claim.topic) {
+                let unread = claim.unread_of(queue.queue_id(), &self.only_in_log(&queue)?);
+                let to = queue.first_at_or_behind(end, unread.start, unread.end)?;
+                bytes += self.copy_cost(&queue, unread.start..to)?;
+            }
+        }
+        Ok(bytes)
     }
 
     /// The topics of the users and of the archive. Under a size limit of the log, those with a retention of their own
     /// need no share. On a full disk, a longer one keeps messages that were read as if they were unread.
     fn claims(&self, cause: RemovalCause, of_log: Duration) -> Result<Vec<Claim>, StoreError> {
-        let mut topics = self.read_offsets.read().as_ref().map(|source| source()).unwrap_or_default();
+        let mut topics = self.read_offsets();
         let rules = self.rules();
         if cause == RemovalCause::DiskFull {
             for topic in self.archived_topics().into_iter().chain(rules.keys().cloned()) {

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use super::MessageStore;
 use crate::StoreError;
-use crate::history::{Expiry, History, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage};
+use crate::history::{
+    Expiry, ExpiryRound, History, Holds, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage,
+};
 
 impl MessageStore {
     /// Sets where the topics' own retention comes from. Before a log file is deleted, the messages in it that have not expired by
@@ -17,11 +19,16 @@ impl MessageStore {
     }
 
     /// Sets where the readers' progress comes from. When space is short, the messages of these topics that are read go
-    /// first, and then the oldest of the largest topic; both are [counted](Self::take_removals). The others are copied
-    /// to the archive before their log file is deleted, and leave by [`expire_messages`](Self::expire_messages).
-    /// `offsets` is called on the housekeeping thread.
+    /// first, and then, if the settings allow it, the oldest of the largest topic; both are
+    /// [counted](Self::take_removals). The others are copied to the archive before their log file is deleted, and leave
+    /// by [`expire_messages`](Self::expire_messages). `offsets` is called on the housekeeping thread.
     pub fn set_read_offsets(&self, offsets: impl Fn() -> ReadOffsets + Send + Sync + 'static) {
         *self.history.read_offsets.write() = Some(Box::new(offsets));
+    }
+
+    /// Sets where the [`Holds`] come from. `holds` is called before each round of expiry and each deletion of a file.
+    pub fn set_holds(&self, holds: impl Fn() -> Holds + Send + Sync + 'static) {
+        *self.history.holds.write() = Some(Box::new(holds));
     }
 
     /// Sets what decides which messages and log files have reached their age. It is asked before each step.
@@ -32,9 +39,12 @@ impl MessageStore {
     /// Drops the messages that have reached the end of their topic's own retention. Archived messages of other topics have that of
     /// the log, but stay while their topic is not known to `exist`. Blocks.
     pub fn expire_messages(&self, exists: impl Fn(&str) -> bool) -> Result<(), StoreError> {
-        let of_log = self.background.retention.read().file_reserved_time;
-        let expiry = self.history.expiry();
-        self.change_history(|history| history.expire(&*self.background.clock, expiry, of_log, exists))
+        let config = self.background.retention.read().clone();
+        // The time first: holds that are older than it could lack a message that has expired by then.
+        let (now_ms, log_end) = self.history.expiry().time(&*self.background.clock);
+        let holds = self.history.holds(&config);
+        let round = ExpiryRound { now_ms, log_end, of_log: config.file_reserved_time, holds };
+        self.change_history(|history| history.expire(&*self.background.clock, &round, exists))
     }
 
     /// The position for [`purge`](Self::purge) that drops the messages of a topic that were stored before a time.

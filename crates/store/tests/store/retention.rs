@@ -138,10 +138,14 @@ fn above_the_use_limit_expired_files_go_at_any_hour_and_others_do_not() {
     assert_eq!(file_count(&store), 4);
 }
 
+fn forced() -> RetentionConfig {
+    RetentionConfig { clean_file_forcibly_enable: Some(true), ..RetentionConfig::default() }
+}
+
 #[test]
 fn above_the_forced_limit_files_go_whatever_their_age_until_there_is_room() {
     let world = World::new();
-    let store = world.open(RetentionConfig { delete_file_batch_max: 1, ..RetentionConfig::default() });
+    let store = world.open(RetentionConfig { delete_file_batch_max: 1, ..forced() });
     fill(&store, 30);
     world.fill_disk(86);
     world.pass_until("some are gone", || file_count(&store) < 28);
@@ -156,7 +160,7 @@ fn above_the_forced_limit_files_go_whatever_their_age_until_there_is_room() {
 #[test]
 fn without_force_nothing_goes_before_its_time() {
     let world = World::new();
-    let store = world.open(RetentionConfig { clean_file_forcibly_enable: false, ..RetentionConfig::default() });
+    let store = world.open(RetentionConfig { clean_file_forcibly_enable: Some(false), ..RetentionConfig::default() });
     fill(&store, 3);
     world.fill_disk(89);
     world.pass(120);
@@ -167,7 +171,7 @@ fn without_force_nothing_goes_before_its_time() {
 fn neither_age_nor_a_full_disk_shrinks_the_log_below_its_least_bytes() {
     let world = World::new();
     let min_log_bytes = Some(3 * SEGMENT_BYTES as u64);
-    let store = world.open(RetentionConfig { min_log_bytes, ..RetentionConfig::default() });
+    let store = world.open(RetentionConfig { min_log_bytes, ..forced() });
     fill(&store, 5);
     world.clock.advance(100 * HOUR);
     world.fill_disk(89);
@@ -179,7 +183,7 @@ fn neither_age_nor_a_full_disk_shrinks_the_log_below_its_least_bytes() {
 #[test]
 fn a_full_disk_refuses_puts_and_not_reads_until_there_is_room_again() {
     let world = World::new();
-    let store = world.open(RetentionConfig { clean_file_forcibly_enable: false, ..RetentionConfig::default() });
+    let store = world.open(RetentionConfig { clean_file_forcibly_enable: Some(false), ..RetentionConfig::default() });
     put(&store, "Topic", 0, b"before").unwrap();
     world.fill_disk(91);
     world.pass_until("puts are refused", || store.writable().is_err());

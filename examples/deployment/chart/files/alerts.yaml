@@ -100,7 +100,14 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk of broker {{ $labels.instance }} has reached the limit at which unread messages are deleted.
+          summary: The disk of broker {{ $labels.instance }} has reached its limit, and will soon refuse sends.
+
+      - alert: RocketMQGroupFillsDisk
+        expr: rocketmq_consumer_held_bytes > on (instance, node_id) group_left rocketmq_disk_available_bytes / 4
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.consumer_group }} keeps {{ $value | humanize1024 }}B of {{ $labels.topic }} on the disk.
 
       - alert: RocketMQCertificateExpires
         expr: rocketmq_certificate_expiry_timestamp_seconds - time() < 21 * 86400

@@ -22,13 +22,14 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
-use rocketmq_store::{ReadOffsets, StoreError};
+use rocketmq_store::StoreError;
 
 use super::deletion_fence::DeletionFence;
 use super::gaps::Gaps;
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::derived::DerivedState;
+use crate::group::readers::Readers;
 use crate::limits;
 use crate::pipeline::delivery::Delivery;
 use crate::pipeline::writer::{Ticket, Writer};
@@ -397,15 +398,18 @@ impl Checkpoints {
         }))
     }
 
-    /// Lowers the offsets of each queue to its first message that was popped and is not acknowledged. Only a master knows those.
-    pub(crate) fn lower_to_open(&self, offsets: &mut ReadOffsets) {
-        let Ok(state) = self.lock() else { return };
+    /// Lowers the offsets of readers to their first messages that were popped and are not acknowledged. Returns whether
+    /// it could, because only a master that serves pops knows those.
+    pub(crate) fn lower_to_open(&self, readers: &mut Readers) -> bool {
+        let Ok(state) = self.lock() else { return false };
         for checkpoint in state.in_flight.iter() {
-            let SourceName { topic, queue_id, .. } = &checkpoint.source.name;
-            if let Some(offset) = offsets.get_mut(&**topic).and_then(|of_topic| of_topic.get_mut(queue_id)) {
+            let SourceName { group, topic, queue_id } = &checkpoint.source.name;
+            let reader = readers.get_mut(&**group).and_then(|topics| topics.get_mut(&**topic));
+            if let Some(offset) = reader.and_then(|reader| reader.offsets.get_mut(queue_id)) {
                 *offset = checkpoint.offsets(checkpoint.pending).fold(*offset, i64::min);
             }
         }
+        true
     }
 
     /// Called after each round of the timer service, which may have delivered records of Apache's broker.

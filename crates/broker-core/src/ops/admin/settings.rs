@@ -8,6 +8,7 @@ use rocketmq_codec::{Refusal, response_code};
 use serde::Serialize;
 
 use crate::config::BrokerConfig;
+use crate::config::file::as_listed;
 use crate::config::settings::SETTINGS;
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -109,14 +110,15 @@ pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord)
 /// A standby that was started with a longer retention than the keeper has it on purpose, and must not delete what it
 /// was meant to keep. `None` stands for that value.
 fn retention_of_standby(core: &Core, setting: &ClusterSetting) -> Option<String> {
+    let differs = |own: &str| as_listed(&setting.key, own) != as_listed(&setting.key, &setting.instead_of);
     match core.meta.live_config.check(&setting.key, None) {
-        Ok((_, own)) if own != setting.instead_of && keeps_as_much(&own, setting) => None,
+        Ok((_, own)) if differs(&own) && keeps_as_much(&own, setting) => None,
         _ => Some(setting.value.clone()),
     }
 }
 
 fn keeps_as_much(own: &str, setting: &ClusterSetting) -> bool {
-    let limit = |text: &str| text.parse().unwrap_or(u64::MAX);
+    let limit = |text: &str| as_listed(&setting.key, text).parse().unwrap_or(u64::MAX);
     limit(own) >= limit(&setting.value)
 }
 

@@ -6,6 +6,7 @@ mod inspection;
 mod reads;
 mod shares;
 mod sizes;
+mod unread;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,6 +27,7 @@ const LONG: Keep = Keep::Exactly(Duration::from_secs(90 * 86_400));
 fn config() -> StoreConfig {
     let retention = RetentionConfig {
         max_log_bytes: Some(1),
+        clean_file_forcibly_enable: Some(true),
         delete_commit_log_files_interval: Duration::from_millis(1),
         ..RetentionConfig::default()
     };

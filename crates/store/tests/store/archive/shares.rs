@@ -19,36 +19,36 @@ fn open(fs: &FaultFs, max_log_bytes: Option<u64>) -> World {
 
 impl World {
     /// The readers of `Audit` have finished this many messages of each queue.
-    fn read_up_to(&self, offset: i64) {
+    pub(super) fn read_up_to(&self, offset: i64) {
         let others = (0..100).map(|number| format!("Small{number}")).chain(["Plain".to_owned()]);
         let mut offsets: ReadOffsets = others.map(|topic| (topic, BTreeMap::new())).collect();
         offsets.insert("Audit".to_owned(), [(0, offset), (1, offset)].into());
         self.store().set_read_offsets(move || offsets.clone());
     }
 
-    fn send(&self, numbers: std::ops::Range<usize>) {
+    pub(super) fn send(&self, numbers: std::ops::Range<usize>) {
         numbers.for_each(|number| _ = put(self.store(), "Audit", (number % 2) as i32, &body(number)).unwrap());
     }
 
     /// Fills about so many log files with `Plain`.
-    fn flood(&self, files: usize) {
+    pub(super) fn flood(&self, files: usize) {
         (0..files * 2).for_each(|_| _ = put(self.store(), "Plain", 0, &[b'x'; 1_800]).unwrap());
         self.running.wait_flushed(self.store().max_physical_offset()).unwrap();
     }
 
     /// A disk of 1 GiB, whatever is deleted.
-    fn fill_disk(&self, percent: u64) {
+    pub(super) fn fill_disk(&self, percent: u64) {
         let free_bytes = (100 - percent) * (1 << 30) / 100;
         self.fs.set_disk_space(Some(DiskSpace { total_bytes: 1 << 30, free_bytes, available_bytes: free_bytes }));
     }
 
     /// The reported losses, which must have this cause.
-    fn losses(&self, cause: RemovalCause) -> Vec<(String, i64)> {
+    pub(super) fn losses(&self, cause: RemovalCause) -> Vec<(String, i64)> {
         let removals = self.store().take_removals().into_iter();
         removals.inspect(|((_, of), _)| assert_eq!(*of, cause)).map(|((topic, _), count)| (topic, count)).collect()
     }
 
-    fn flood_losses(&self) -> (String, i64) {
+    pub(super) fn flood_losses(&self) -> (String, i64) {
         ("Plain".to_owned(), self.store().min_offset("Plain", 0).unwrap())
     }
 }
