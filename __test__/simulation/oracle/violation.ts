@@ -5,6 +5,7 @@ const RULES = {
   routed: 'the topic of an acknowledged message has a route at the name servers that respond',
   once: 'a message is stored at most once, and so is a deduplication id within its window',
   delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
+  kept: 'with default settings, a known group gets all that was sent while it was away',
   prompt: 'every queue with messages is read within a bound after a member has died or lost its connections',
   planned: 'a deployment or a planned stop in which nothing fails repeats no message',
   begun: 'a new group gets what is sent after it has subscribed, and not the history',

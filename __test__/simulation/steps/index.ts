@@ -3,6 +3,7 @@ import type { Model } from '../model/model.js'
 import { dueMessagesAreStored, expiredMessagesAreGone } from '../oracle/convergence.js'
 import { replicasAgree, sendsAreAccepted } from '../oracle/replicas.js'
 import type { Mode, World } from '../world.js'
+import { ABSENCE_STEPS } from './absences.js'
 import type { StepDefinition } from './define.js'
 import { DEPLOYMENT_STEPS } from './deployments.js'
 import { DISTURBANCES } from './disturbances.js'
@@ -38,6 +39,7 @@ const WORK = {
   ...GROUP_STEPS,
   ...FILTER_STEPS,
   ...RETENTION_STEPS,
+  ...ABSENCE_STEPS,
   ...STALL_STEPS,
   ...LINK_STEPS,
   ...LIFE_STEPS,

@@ -35,7 +35,7 @@ const NEW_GROUP = fc.record({
 })
 
 /** Nothing but the step itself may stand in the way of a consumer. */
-async function calm(world: World): Promise<void> {
+export async function calm(world: World): Promise<void> {
   await repairDisk(world)
   world.cluster.nameServers[1].hang(false)
   if (world.mode === 'replicated') await makeWhole(world)
