@@ -272,7 +272,8 @@ describe('mqadmin prints the same of our servers', () => {
       [
         'haTransferBatchSize=524288, not 32768',
         'slaveReadEnable=true, not false',
-        'timerMaxDelaySec=31536000, not 259200'
+        'timerMaxDelaySec=31536000, not 259200',
+        'transactionCheckMax=2147483647, not 15'
       ]
     )
   })

@@ -169,11 +169,10 @@ describe("transactions on Apache's broker", () => {
     })
     const [topic, consumer] = await topicAndConsumer(producer)
     await using _ = consumer
-    const result = await producer.sendMessageInTransaction({ topic, body: 'after all' }, () => {
+    const failed = producer.sendMessageInTransaction({ topic, body: 'after all' }, () => {
       throw new Error('no money')
     })
-    assert.equal(result.localTransactionState, 'UNKNOW')
-    assert.equal(result.localTransactionError?.message, 'no money')
+    await assert.rejects(failed, { message: 'no money' })
     await consumer.untilReceived('after all')
     assert.deepEqual(errors, ['database gone'])
   })

@@ -22,8 +22,9 @@ await using producer = new TransactionProducer({
     // If a broker gets no outcome of a transaction, it sends a check to one of the group's producers.
     checkLocalTransaction(message) {
       console.log(`order ${message.keys}: the broker asks whether it is stored`)
-      // A missing order's transaction may still be running. The broker discards the message after 15 checks.
-      return findTransaction.get(message.transactionId) === undefined ? 'UNKNOW' : 'COMMIT_MESSAGE'
+      if (findTransaction.get(message.transactionId) !== undefined) return 'COMMIT_MESSAGE'
+      // A missing order's transaction may still be running, but none takes an hour.
+      return Date.now() - message.bornTimestamp < 3_600_000 ? 'UNKNOW' : 'ROLLBACK_MESSAGE'
     }
   }
 })

@@ -19,8 +19,8 @@ const OWN_OPTIONS = {
   /** The producer group. Brokers use it to find producers for transaction checks. Required. */
   producerGroup: str(''),
   /**
-   * Topics whose brokers this producer registers with at startup instead of on its first send. Use it for a producer
-   * that only answers transaction checks.
+   * Topics whose brokers this producer registers with at startup instead of on its first send. A
+   * `TransactionProducer` needs it only where it may not look up all brokers, as behind a proxy with access control.
    * @default []
    */
   topics: custom<readonly string[], Iterable<string | TopicDefinition>>([], (key, given) => {

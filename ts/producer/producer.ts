@@ -519,6 +519,9 @@ export class Producer<Body = MessageBody> {
   /** Called after registration with the client instance, before the first heartbeat. */
   protected onStart(_context: ProducerContext): void {}
 
+  /** Called at the end of the start, which waits for it. */
+  protected async onRunning(_context: ProducerContext): Promise<void> {}
+
   /** Called during shutdown, after all sends have finished and before the connections close. */
   protected async onEnd(_context: ProducerContext, _signal: AbortSignal | undefined): Promise<void> {}
 
@@ -550,6 +553,7 @@ export class Producer<Body = MessageBody> {
     if (this.#config.enableTrace) this.#trace = this.#startTrace(instance)
     await this.#trace
     await this.#findTopics(instance, table)
+    await this.onRunning(this.#sending!.context)
     void instance.sendHeartbeatToAllBrokers()
   }
 

@@ -20,7 +20,7 @@ const saved = numbered('m', 20)
 /** The broker.conf of the original. */
 const settings = { fileReservedTime: 48 }
 /** By broker: `transactionCheckMax`, `popPollingSize` and `fileReservedTime`. */
-const OWN_SETTINGS = { 'broker-a': ['7', '11', '48'], 'broker-b': ['15', '22', '200'] }
+const OWN_SETTINGS = { 'broker-a': ['7', '11', '48'], 'broker-b': ['2147483647', '22', '200'] }
 
 async function settingsAt(admin: Admin, address: string): Promise<(string | undefined)[]> {
   const config = await admin.brokers.config(address)

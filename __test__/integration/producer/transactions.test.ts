@@ -9,28 +9,28 @@ import {
   startServer
 } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
+import { startAdmin } from '../../support/clients/clients.js'
+import { bodiesIn } from '../../support/clients/stored.js'
 import { TextConsumer } from '../../support/clients/text-consumer.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { NativeServer } from '../../support/servers/native-server.js'
 import { until } from '../../support/until.js'
 
-allowInFile(OUTAGE)
+allowInFile(OUTAGE, /the database is down/)
 
-/** Half messages are looked at soon, and often. The default of 15 checks would discard one after 1.5 s. */
-const CHECK_SOON = { transactionTimeOut: 100, transactionCheckInterval: 100, transactionCheckMax: 10_000 }
+/** Half messages are looked at soon, and often. */
+const CHECK_SOON = { transactionTimeOut: 100, transactionCheckInterval: 100 }
 
 const unknown = (): void => undefined
 
 async function startProducer(
   nameServer: string,
-  check: (message: MessageExt) => LocalTransactionOutcome,
-  topics: readonly string[] = []
+  check: (message: MessageExt) => LocalTransactionOutcome
 ): Promise<TransactionProducer> {
   const producer = new TransactionProducer({
     namesrvAddr: nameServer,
     producerGroup: 'transactions',
-    transactionListener: { checkLocalTransaction: check },
-    topics
+    transactionListener: { checkLocalTransaction: check }
   })
   await producer.start()
   return producer
@@ -84,6 +84,70 @@ describe('transactions on our broker', () => {
     assert.deepEqual([answers, [...topics]], [[], ['T']])
   })
 
+  it('outlast any number of answers "unknown", which stop taking room in the log', async () => {
+    await using server = await startServer({ config: { transactionTimeOut: 10, transactionCheckInterval: 10 } })
+    let checks = 0
+    await using producer = await startProducer(server.nameServerAddress, () =>
+      ++checks > 40 ? 'COMMIT_MESSAGE' : 'UNKNOWN'
+    )
+    await producer.sendMessageInTransaction({ topic: 'T', body: 'paid' }, () => 'UNKNOWN')
+    await using consumer = await TextConsumer.start(server.nameServerAddress, 'T')
+    await consumer.untilReceived('paid')
+    await using admin = await startAdmin(server)
+    const { queues } = await admin.topics.stats('RMQ_SYS_TRANS_HALF_TOPIC')
+    assert.equal(queues[0]!.maxOffset.toNumber(), 16)
+  })
+
+  it('outlast checks that throw, even with a transactionCheckMax', async () => {
+    await using server = await startServer({ config: { ...CHECK_SOON, transactionCheckMax: 1 } })
+    let checks = 0
+    await using producer = await startProducer(server.nameServerAddress, () => {
+      if (++checks <= 3) throw new Error('the database is down')
+      return 'COMMIT_MESSAGE'
+    })
+    await producer.sendMessageInTransaction({ topic: 'T', body: 'paid' }, () => 'UNKNOWN')
+    await using consumer = await TextConsumer.start(server.nameServerAddress, 'T')
+    await consumer.untilReceived('paid')
+  })
+
+  it('wait for months, are reported once, and reach a producer that has sent nothing', async () => {
+    const events: string[] = []
+    await using server = await startServer({ clock: 'virtual', onEvent: line => events.push(line) })
+    const reports = (): number => events.filter(line => line.includes('have been open for an hour')).length
+    {
+      await using crashed = await startProducer(server.nameServerAddress, unknown)
+      await crashed.sendMessageInTransaction({ topic: 'T', body: 'paid' }, () => 'UNKNOWN')
+    }
+    await server.clock.advance('60d')
+    await until('it is reported', reports)
+    await using _ = await startProducer(server.nameServerAddress, () => 'COMMIT_MESSAGE')
+    await using admin = await startAdmin(server)
+    await until('it is delivered', async () => {
+      await server.clock.advance('30s')
+      return (await bodiesIn(admin, 'T')).length === 1
+    })
+    assert.equal(reports(), 1)
+  })
+
+  it('deliver a commit once while an earlier transaction stays open', async () => {
+    await using server = await startServer({ config: { transactionTimeOut: 10, transactionCheckInterval: 10 } })
+    const asked: string[] = []
+    await using producer = await startProducer(server.nameServerAddress, ({ body }) => {
+      asked.push(String(body))
+      return String(body) === 'open' ? 'UNKNOWN' : 'COMMIT_MESSAGE'
+    })
+    const rounds = (count: number) =>
+      until('rounds have passed', () => asked.splice(0, asked.length >= count ? Infinity : 0).length)
+    await producer.sendMessageInTransaction({ topic: 'T', body: 'open' }, () => 'UNKNOWN')
+    await rounds(20)
+    await producer.sendMessageInTransaction({ topic: 'T', body: 'paid' }, () => 'UNKNOWN')
+    await using admin = await startAdmin(server)
+    await until('it is delivered', async () => (await bodiesIn(admin, 'T')).length === 1)
+    await rounds(10)
+    await until('further rounds have passed', () => asked.length >= 20)
+    assert.deepEqual([[...new Set(asked)], await bodiesIn(admin, 'T')], [['open'], ['paid']])
+  })
+
   it('go on after kill -9: no commit is lost, nothing that was rolled back is delivered or asked for', async () => {
     using directory = new TemporaryDirectory()
     const options = { storeDirectory: directory.path, properties: CHECK_SOON }
@@ -104,7 +168,7 @@ describe('transactions on our broker', () => {
       asked.push(message.body.toString())
       return 'COMMIT_MESSAGE'
     }
-    await using producer = await startProducer(server.nameServer, check, ['T'])
+    await using producer = await startProducer(server.nameServer, check)
     await until('the open one is asked for', () => asked.includes('open'))
     const queues = await producer.fetchPublishMessageQueues('T')
     await until('it is there beside the committed one', async () => {

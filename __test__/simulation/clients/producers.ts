@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import {
   AbortedError,
   type MessageBody,
@@ -55,6 +56,17 @@ export function decide({ transaction }: SentMessage): 'COMMIT_MESSAGE' | 'ROLLBA
   return transaction!.commits ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE'
 }
 
+/** Longer than several of the broker's intervals take, and short enough for a shutdown to wait for it. */
+const HANG_MS = 2_000
+
+async function check(message: SentMessage): Promise<ReturnType<typeof decide>> {
+  const state = decide(message)
+  const { checks } = message.transaction!
+  if (state !== 'UNKNOW' || checks === undefined) return state
+  if (checks === 'hang') await sleep(HANG_MS)
+  throw new Error('the database is down')
+}
+
 /** Unmodelled messages that fill log files. The topic is never deleted. */
 export const FILLER_TOPIC = 'Filler'
 
@@ -97,7 +109,7 @@ export class Producers {
             checkLocalTransaction: ({ body }) => {
               const message = model.messages.get(idOfBody(body))!
               trace.count('checked', `${message.id}`)
-              return decide(message)
+              return check(message)
             }
           }
         })

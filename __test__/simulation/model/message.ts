@@ -65,7 +65,14 @@ export class SentMessage {
   /** A range, because the delay of a level can change at a restart. */
   delay?: { minMs: number; maxMs: number; readonly level?: number }
   recallHandle?: string | undefined
-  transaction?: { readonly commits: boolean; readonly undecidedFor: number; asked: number; decided: boolean }
+  transaction?: {
+    readonly commits: boolean
+    readonly undecidedFor: number
+    /** What its checks do while it is undecided, if they do not answer "unknown". */
+    readonly checks?: 'throw' | 'hang'
+    asked: number
+    decided: boolean
+  }
   /** The broker took it between these two. */
   readonly sentAt: Instant
   acknowledgedAt: Instant

@@ -3,7 +3,6 @@ import type { SentMessage } from '../model/message.js'
 import type { Subscriber } from '../model/subscriber.js'
 import { SECOND } from '../model/time.js'
 import type { Topic } from '../model/topic.js'
-import { TRANSACTION_CHECK_MAX } from '../system/settings.js'
 import type { World } from '../world.js'
 import { audit } from './audit.js'
 import { overdue } from './retention.js'
@@ -61,17 +60,12 @@ export function nothingWaits(world: World): Promise<void> {
   const { model } = world
   return converge(world, 'stored', SECOND, () =>
     [...model.topics.values()].flatMap(topic => {
-      const missing = model.notStored(topic).filter(message => !mayBeGivenUp(message))
+      const missing = model.notStored(topic)
       const orphaned = missing.filter(({ fate }) => fate === 'orphaned').slice(model.dropped.get(topic.name) ?? 0)
       const lost = beyond(topic.unread, [...missing.filter(({ fate }) => fate === 'required'), ...orphaned])
       return lost.map(message => `${message} is ${message.fate} and missing`)
     })
   )
-}
-
-/** The outcome could not be stored check after check. Some checks are lost with their connection. */
-function mayBeGivenUp({ transaction }: SentMessage): boolean {
-  return transaction !== undefined && transaction.asked > TRANSACTION_CHECK_MAX / 2
 }
 
 function unconsumed({ model }: World, subscribers: readonly Subscriber[]): string[] {

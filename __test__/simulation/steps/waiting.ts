@@ -9,6 +9,22 @@ import { INDEX, NO_ARGS, pick, step } from './define.js'
 import { MESSAGE, track } from './sends.js'
 import { ensureTopic } from './topics.js'
 
+/** More checks than Apache's broker allows. */
+const OUTAGE_CHECKS = 20
+
+/**
+ * `undecidedFor` counts the local transaction and then the checks. During an outage of the database, Java's client
+ * answers "unknown" for a listener that throws.
+ */
+const DOUBT = fc.constantFrom<{ undecidedFor: number; checks?: 'throw' | 'hang' }>(
+  { undecidedFor: 0 },
+  { undecidedFor: 1 },
+  { undecidedFor: 2 },
+  { undecidedFor: 3, checks: 'hang' },
+  { undecidedFor: OUTAGE_CHECKS, checks: 'throw' },
+  { undecidedFor: OUTAGE_CHECKS }
+)
+
 export const WAITING_STEPS = {
   sendDelayed: step(
     7,
@@ -69,16 +85,15 @@ export const WAITING_STEPS = {
       throw new Violation('stored', `the recalled ${message} still holds its id`)
   }),
 
-  /** `undecidedFor` counts the local transaction and then the checks. */
   transaction: step(
     7,
-    fc.record({ commits: fc.constantFrom(true, true, false), undecidedFor: fc.nat(2), message: MESSAGE }),
-    async (world, { message: spec, ...plan }) => {
+    fc.record({ commits: fc.constantFrom(true, true, false), doubt: DOUBT, message: MESSAGE }),
+    async (world, { commits, doubt, message: spec }) => {
       await ensureTopic(world, spec.topic)
       const producer = await world.producers.transactional()
       const message = world.model.createMixedMessage(spec)
-      message.transaction = { ...plan, asked: 0, decided: false }
-      if (!plan.commits) message.fate = 'cancelled'
+      message.transaction = { commits, ...doubt, asked: 0, decided: false }
+      if (!commits) message.fate = 'cancelled'
       const sent = producer.sendMessageInTransaction(toInit(message), () => decide(message))
       await world.wait.during('a send', track(world, message, sent))
     }

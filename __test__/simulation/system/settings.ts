@@ -6,7 +6,6 @@ export const RETENTION_MS = HOUR
 export const DEDUPLICATION_WINDOW_MS = RETENTION_MS / 2
 export const LOG_FILE_BYTES = 128 * 1024
 export const MAX_MESSAGE_BYTES = 72 * 1024
-export const TRANSACTION_CHECK_MAX = 15
 
 /** In seconds. */
 const DELAY_LEVELS = {
@@ -48,7 +47,6 @@ export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: ob
     enablePropertyFilter: true,
     liteSubscriptionCheckTimeoutMills: 1e12,
     transactionCheckInterval: 5000,
-    transactionCheckMax: TRANSACTION_CHECK_MAX,
     fileReservedTime: RETENTION_MS / HOUR,
     deleteWhen: Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).join(';'),
     // Small files roll over and expire within a few steps.

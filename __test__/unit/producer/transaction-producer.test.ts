@@ -10,6 +10,7 @@ import type { TransactionProducerOptions } from '../../../ts/producer/transactio
 import { TransactionProducer } from '../../../ts/producer/transaction/producer.js'
 import type { LocalTransactionState } from '../../../ts/producer/transaction/types.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { timers } from '../../../ts/timers.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { until } from '../../support/until.js'
@@ -172,23 +173,29 @@ describe('a message sent in a transaction', () => {
     await producer.shutdown()
   })
 
-  it('is left UNKNOW, with a remark, by a local transaction that throws or gives what is no state', async () => {
+  it('rejects, and is left to a check, if its local transaction throws or gives what is no state', async () => {
     const { producer, ends } = await setUp()
-    const thrown = await producer.sendMessageInTransaction(MESSAGE, () => {
-      throw new Error('no money')
-    })
-    const odd = await producer.sendMessageInTransaction(MESSAGE, () => 'COMMIT' as 'UNKNOW')
-    assert.deepEqual([thrown.localTransactionState, odd.localTransactionState], ['UNKNOW', 'UNKNOW'])
-    assert.match(String(thrown.localTransactionError), /no money/)
-    assert.match(String(odd.localTransactionError), /LocalTransactionState, not COMMIT/)
+    const failure = new Error('no money')
+    await assert.rejects(
+      producer.sendMessageInTransaction(MESSAGE, () => Promise.reject(failure)),
+      error => error === failure
+    )
+    const odd = producer.sendMessageInTransaction(MESSAGE, () => 'COMMIT' as 'UNKNOW')
+    await assert.rejects(odd, /LocalTransactionState, not COMMIT/)
+    assert.deepEqual(
+      ends().map(({ extFields }) => extFields['commitOrRollback']),
+      [0, 0]
+    )
     assert.equal(ends()[0]!.remark, 'executeLocalTransactionBranch exception: Error: no money')
     await producer.shutdown()
   })
 
-  it('is rolled back without a local transaction when it was not stored as safely as asked for', async () => {
+  it('rejects, and is rolled back without a local transaction when it was not stored as safely as asked for', async () => {
     const { producer, ends } = await setUp({}, answered(10))
-    const result = await producer.sendMessageInTransaction(MESSAGE, never)
-    assert.deepEqual([result.sendStatus, result.localTransactionState], ['FLUSH_DISK_TIMEOUT', 'ROLLBACK_MESSAGE'])
+    await assert.rejects(producer.sendMessageInTransaction(MESSAGE, never), {
+      name: 'SendError',
+      message: /FLUSH_DISK_TIMEOUT/
+    })
     assert.equal(ends()[0]!.extFields['commitOrRollback'], 12)
     await producer.shutdown()
   })
@@ -281,13 +288,12 @@ describe('a check of a transaction by a broker', () => {
     await producer.shutdown()
   })
 
-  it('is answered with UNKNOW and a remark when the listener throws, which onError hears of', async () => {
+  it('gets no answer when the listener throws, which onError hears of', async () => {
     const listener = { checkLocalTransaction: () => Promise.reject(new Error('database gone')) }
     const { remoting, producer, ends, errors } = await setUp({ transactionListener: listener })
     await remoting.requestHandler('a:10911', checkOf('ID1'))
     await settle()
-    assert.equal(ends()[0]!.extFields['commitOrRollback'], 0)
-    assert.match(ends()[0]!.remark ?? '', /^checkLocalTransactionState Exception: Error: database gone, at /)
+    assert.deepEqual(ends(), [])
     assert.match(String(errors), /database gone/)
     await producer.shutdown()
   })
@@ -341,7 +347,10 @@ describe('a check of a transaction by a broker', () => {
     const running: (() => void)[] = []
     const checkLocalTransaction = () => new Promise<void>(resolve => running.push(resolve)).then(commit)
     const { remoting, producer, ends } = await setUp({ transactionListener: { checkLocalTransaction } })
-    for (const [n, id] of ['runs', 'waits', 'runs', 'waits'].entries()) {
+    for (const [n, id] of ['first', 'runs', 'waits', 'runs', 'waits'].entries()) {
+      // The call for `runs` begins between two checks, so it has not outlasted an interval at the next.
+      if (n === 3) running.shift()!()
+      await settle()
       const check = checkOf(id)
       check.extFields.commitLogOffset = String(n)
       await remoting.requestHandler('a:10911', check)
@@ -353,7 +362,7 @@ describe('a check of a transaction by a broker', () => {
     }
     assert.deepEqual(
       ends().map(({ extFields }) => extFields['commitLogOffset']),
-      ['2', '3']
+      ['0', '3', '4']
     )
     await producer.shutdown()
   })
@@ -448,22 +457,43 @@ describe('a check whose call hangs', () => {
     )
   })
 
-  it('is made again once the other transactions have had their turn', async () => {
-    await using scene = await withHeldCalls(poolOf(3))
-    for (const id of ['hangs', 'runs', 'hangs', 'waits']) await scene.check(checkOf(id))
-    for (const index of [1, 2]) (await scene.call(index)).respond('COMMIT_MESSAGE')
-    await scene.call(3)
+  it('frees its place at the next check, and is made again after the other transactions', async () => {
+    await using scene = await withHeldCalls()
+    for (const id of ['hangs', 'waits', 'hangs']) await scene.check(checkOf(id))
+    ;(await scene.call(1)).respond('COMMIT_MESSAGE')
+    await scene.call(2)
     assert.deepEqual(
       scene.calls.map(({ message }) => message.msgId),
-      ['hangs', 'runs', 'waits', 'hangs']
+      ['hangs', 'waits', 'hangs']
     )
   })
 
-  it('leaves the last call to other transactions, however often it is repeated', async () => {
+  it('frees its place after 30 seconds without another check, also for a shutdown', async t => {
+    const setTimeout = t.mock.method(timers, 'setTimeout')
+    const elapse = (index: number) =>
+      setTimeout.mock.calls.filter(call => call.arguments[1] === 30_000)[index]!.arguments[0]()
+    await using scene = await withHeldCalls()
+    setTimeout.mock.resetCalls()
+    for (const id of ['hangs', 'hangs too']) await scene.check(checkOf(id))
+    elapse(0)
+    await scene.call(1)
+    const ending = scene.producer.shutdown()
+    elapse(1)
+    await ending
+  })
+
+  it('is made again at growing intervals, so that it does not take all connections of a database', async () => {
     await using scene = await withHeldCalls(poolOf(3))
-    for (const id of ['hangs', 'hangs', 'hangs', 'hangs', 'other']) await scene.check(checkOf(id))
-    await scene.call(2)
-    assert.deepEqual(scene.calls.map(({ message }) => message.msgId).sort(), ['hangs', 'hangs', 'other'])
+    for (let checks = 0; checks < 20; checks++) {
+      await scene.check(checkOf('hangs'))
+      await settle()
+    }
+    await scene.check(checkOf('other'))
+    await scene.call(3)
+    assert.deepEqual(
+      scene.calls.map(({ message }) => message.msgId),
+      ['hangs', 'hangs', 'hangs', 'other']
+    )
   })
 })
 

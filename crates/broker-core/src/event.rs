@@ -114,6 +114,13 @@ pub enum BrokerEvent {
         /// The topic of the transactions.
         topic: String,
     },
+    /// Transactions have been open for an hour. They stay open.
+    TransactionsOverdue {
+        /// Which producer group.
+        group: String,
+        /// The topic of the transactions.
+        topic: String,
+    },
     /// Retention or a purge dropped messages before a group consumed them.
     MessagesExpired {
         /// Which topic.
@@ -261,7 +268,12 @@ impl fmt::Display for BrokerEvent {
             Self::ChecksUnanswered { group, topic } => write!(
                 f,
                 "the producers of group {group} have answered no transaction check of topic {topic} for 5 minutes, so \
-                 those messages keep waiting: check whether their transaction listener hangs"
+                 those messages keep waiting: check whether their transaction listener throws or hangs"
+            ),
+            Self::TransactionsOverdue { group, topic } => write!(
+                f,
+                "transactions of producer group {group} in topic {topic} have been open for an hour, and their messages \
+                 keep waiting: run a producer of that group whose transaction listener commits them or rolls them back"
             ),
             Self::MessagesExpired { topic, group, count } => write!(
                 f,
@@ -344,6 +356,7 @@ impl BrokerEvent {
                 warn!(event = "messages_expired", topic, group, count, "{self}")
             }
             Self::ChecksUnanswered { group, topic } => warn!(event = "checks_unanswered", topic, group, "{self}"),
+            Self::TransactionsOverdue { group, topic } => warn!(event = "transactions_overdue", topic, group, "{self}"),
             Self::DamageFound { .. } => warn!(event = "damage_found", "{self}"),
             Self::DamageNotRepaired { .. } => error!(event = "damage_not_repaired", "{self}"),
             Self::MessagesDamaged { topic, group, .. } => error!(event = "messages_damaged", topic, group, "{self}"),

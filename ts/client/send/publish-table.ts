@@ -45,6 +45,8 @@ interface Creation {
  */
 export class PublishTable implements ProducerInner {
   readonly status: ClientStatus | undefined
+  /** Topics that get no sends, by their wire names. Their routes stay in use, so their brokers get heartbeats. */
+  readonly extraRoutes = new Set<string>()
   readonly #instance: ClientInstance
   readonly #config: SendSettings
   readonly #topics = new Map<string, UsedTopic>()
@@ -69,6 +71,7 @@ export class PublishTable implements ProducerInner {
   /** Only topics with a route: sends look up the others themselves, and report failures. */
   publishTopics(): Iterable<string> {
     const topics = [...this.#topics.keys()].filter(topic => this.#topics.get(topic)!.info !== undefined)
+    topics.push(...this.extraRoutes)
     // The client keeps the address of a broker only while it is in the route of a topic that is in use.
     return this.#creations.size === 0 ? topics : [...topics, this.#config.createTopicKey]
   }

@@ -1,5 +1,5 @@
 import { warnOfMistake } from '../../diagnostics.js'
-import { ConfigError, InvalidArgumentError, RouteError, shortened, toError } from '../../errors.js'
+import { ConfigError, InvalidArgumentError, RouteError, SendError, shortened, toError } from '../../errors.js'
 import { readOptions } from '../../options.js'
 import { abortable } from '../../abort-listeners.js'
 import type { EndTransactionHeader } from '../../client/broker-api.js'
@@ -15,6 +15,7 @@ import type { MessageBody } from '../../message/serializer.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
 import type { AnyTopic, TopicDefinition } from '../../message/typed-topic.js'
+import { registerWithAllMasters } from './registration.js'
 import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { ProducerOptions } from '../options.js'
 import type { EndTransactionHook } from '../hooks.js'
@@ -66,8 +67,9 @@ interface Ended {
  *   namesrvAddr: '127.0.0.1:9876',
  *   producerGroup: 'orders',
  *   transactionListener: {
+ *     // `hasCommitted` has to wait for a transaction that is still open.
  *     checkLocalTransaction: async ({ transactionId }) =>
- *       (await hasCommitted(transactionId)) ? 'COMMIT_MESSAGE' : 'UNKNOWN'
+ *       (await hasCommitted(transactionId)) ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE'
  *   }
  * })
  * await producer.start()
@@ -116,17 +118,18 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   }
 
   /**
-   * Stores a half message, runs the local transaction, and sends its outcome to the broker. If the local transaction
-   * throws, the state is `UNKNOW` and the result has the error. If the half message was not flushed or replicated as
-   * configured, it is rolled back and the local transaction does not run. Nor does it run if a message with the same
-   * `deduplicationId` is committed already: the result then has `duplicate: true` and the state `COMMIT_MESSAGE`.
+   * Stores a half message, runs the local transaction, and sends its outcome to the broker. The local transaction does
+   * not run if a message with the same `deduplicationId` is committed already: the result then has `duplicate: true`
+   * and the state `COMMIT_MESSAGE`.
    *
    * @param message must not be delayed; the local transaction gets a copy with its `transactionId`
    * @param execute the local transaction. @default the listener's `executeLocalTransaction`
    * @param arg passed to the local transaction; must not be a function
    * @throws NotSupportedError if the broker does not support transactions
-   * @throws SendError, or any other error of `send()`, if the half message was not stored; the local transaction has
-   *   not run
+   * @throws SendError, or any other error of `send()`, if the half message was not stored, flushed or replicated as
+   *   configured; the local transaction has not run
+   * @throws the error of the local transaction. It may have committed all the same, so the broker's check decides
+   *   whether the message is delivered
    */
   sendMessageInTransaction<A, Topic extends AnyTopic = AnyTopic>(
     message: OneMessage<Body, Topic>,
@@ -176,13 +179,17 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     instance.transactionChecks.set(config.producerGroup, check => this.#checks!.add(check))
   }
 
+  protected override onRunning(context: ProducerContext): Promise<void> {
+    return registerWithAllMasters(context, this.#config.topics.length > 0)
+  }
+
   /** Transactions in progress must send their outcome before the connections close. */
   protected override async onEnd(
     { instance, config }: ProducerContext,
     signal: AbortSignal | undefined
   ): Promise<void> {
     instance.transactionChecks.delete(config.producerGroup)
-    const ended = Promise.all([this.#checks!.end(), ...this.#running])
+    const ended = Promise.all([this.#checks!.end(signal), ...this.#running])
     // Aborted or not, the rest of the shutdown is the same.
     await abortable('waiting for local transactions', ended, signal).catch(() => undefined)
   }
@@ -205,7 +212,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       [MessageConst.PRODUCER_GROUP]: super.options.producerGroup
     })
     const sent = await this.send(half)
-    if (sent.duplicate === true) return resultOf(sent, LocalTransactionState.COMMIT_MESSAGE, undefined)
+    if (sent.duplicate === true) return resultOf(sent, LocalTransactionState.COMMIT_MESSAGE)
     const context = this.#context!
     this.#announce(context, half.topic)
     half.transactionId = sent.msgId
@@ -216,7 +223,9 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     } catch (failure) {
       context.instance.report(toError(failure), `ending the transaction ${sent.transactionId} with ${state}`)
     }
-    return resultOf(sent, state, error)
+    if (error !== undefined) throw error
+    if (sent.sendStatus !== SendStatus.SEND_OK) throw notStoredSafely(half.topic, sent)
+    return resultOf(sent, state)
   }
 
   async #execute(
@@ -292,7 +301,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     const { state, error } = await outcomeOf('checkLocalTransaction', () =>
       this.#listener.checkLocalTransaction(message)
     )
-    if (error !== undefined) instance.report(error, `checkLocalTransaction of ${message.msgId}`)
+    // No response is sent, because a broker with a `transactionCheckMax` counts each "unknown".
+    if (error !== undefined) return instance.report(error, `checkLocalTransaction of ${message.msgId}`)
     // Another call has overtaken this one, and Apache's broker would deliver the message once for each commit.
     if (pending.isEnded) return
     pending.isEnded = state !== LocalTransactionState.UNKNOW
@@ -309,9 +319,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       transactionId,
       bname
     }
-    const remark = error === undefined ? undefined : `checkLocalTransactionState Exception: ${simpleDescription(error)}`
     runEndHooks(context, address, header, message, state)
-    instance.brokerApi.endTransaction(address, header, remark)
+    instance.brokerApi.endTransaction(address, header, undefined)
   }
 
   /** Registers with the topic's brokers now, so that they can send checks before the next regular heartbeat. */
@@ -325,8 +334,15 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
 }
 
 /** The send's result gets the further fields, because a copy by spread costs a tenth of a transaction. */
-function resultOf(sent: SendResult, state: LocalTransactionState, error: Error | undefined): TransactionSendResult {
-  return Object.assign(sent, { localTransactionState: state, localTransactionError: error })
+function resultOf(sent: SendResult, state: LocalTransactionState): TransactionSendResult {
+  return Object.assign(sent, { localTransactionState: state, localTransactionError: undefined })
+}
+
+function notStoredSafely(topic: string, { sendStatus, messageQueue }: SendResult): SendError {
+  const text =
+    `broker ${messageQueue.brokerName} has not stored the half message for topic ${topic} safely (${sendStatus}), so ` +
+    "it is rolled back and the local transaction has not run; check the broker's disk and replicas, and try again"
+  return new SendError(text, topic, [])
 }
 
 /** `impl/producer/DefaultMQProducerImpl.java#doExecuteEndTransactionHook`. */
@@ -360,12 +376,6 @@ async function outcomeOf(
   } catch (error) {
     return { state: LocalTransactionState.UNKNOW, error: toError(error) }
   }
-}
-
-/** The error and where it was thrown (`common/UtilAll.java#exceptionSimpleDesc`). */
-function simpleDescription(error: Error): string {
-  const where = error.stack?.split('\n').find(line => /^\s+at /.test(line))
-  return where === undefined ? String(error) : `${String(error)}, ${where.trim()}`
 }
 
 function readConfig<Body>(options: Given<Body>): TransactionProducerConfig {

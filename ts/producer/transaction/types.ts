@@ -38,12 +38,13 @@ export type ExecuteLocalTransaction<
  * @typeParam Result the outcome, a promise of it, or either
  */
 export interface TransactionListener<A = unknown, Result = LocalTransactionOutcome | Promise<LocalTransactionOutcome>> {
-  /** Runs the local transaction of a send that passes no function. If it throws, the outcome is `UNKNOW`. */
+  /** Runs the local transaction of a send that passes no function. If it throws, the send rejects. */
   executeLocalTransaction?: ExecuteLocalTransaction<A, Result>
   /**
    * Returns the outcome of a transaction that the broker has no result for. Another producer of the group may have
    * started it and crashed, so look it up in your database by `message.transactionId` or the keys. If it throws, the
-   * outcome is `UNKNOW` and the broker checks again.
+   * error goes to `onError` and the broker checks again. A call that takes longer than 30 seconds, or than the broker's
+   * interval, no longer holds up other checks, and may be repeated while it runs.
    */
   checkLocalTransaction(message: MessageExt): Result
 }
@@ -64,7 +65,7 @@ export type TransactionArgument =
 export interface TransactionSendResult extends SendResult {
   /** The outcome that was sent to the broker. */
   readonly localTransactionState: LocalTransactionState
-  /** The error that the local transaction threw. The outcome is `UNKNOW` then. */
+  /** @deprecated Always undefined: the send rejects with the error of its local transaction. */
   readonly localTransactionError: Error | undefined
 }
 

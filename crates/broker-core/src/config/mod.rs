@@ -22,6 +22,9 @@ pub use replication::{BrokerRole, OwnController, ReplicationConfig};
 
 use crate::event::EventSink;
 
+/// The `transactionCheckMax` that sets no limit. Apache's broker and earlier releases accept it too.
+pub(crate) const UNLIMITED_CHECKS: i32 = i32::MAX;
+
 /// Settings of a broker. The docs begin with the names in a `broker.conf`; these and the defaults are Apache's unless said
 /// otherwise (`common/BrokerConfig.java`). `docs/reference/settings.md` repeats them.
 #[derive(Debug, Clone)]
@@ -185,8 +188,8 @@ pub struct BrokerConfig {
     pub transaction_time_out: i64,
     /// `transactionCheckInterval`: the interval of transaction checks, in milliseconds. Default: `30000`.
     pub transaction_check_interval: u64,
-    /// `transactionCheckMax`: the number of checks answered with "unknown" after which a transaction is dropped.
-    /// Default: `15`.
+    /// `transactionCheckMax`: the number of checks answered with "unknown" after which a transaction is dropped, even
+    /// if it has committed. The default sets no limit, and Apache's is `15`. Default: `2147483647`.
     pub transaction_check_max: i32,
     /// `validateSystemTopicWhenUpdateTopic`: rejects changing or deleting system topics. Default: `true`.
     pub validate_system_topic_when_update_topic: bool,
@@ -336,7 +339,7 @@ impl BrokerConfig {
             reject_transaction_message: false,
             transaction_time_out: 6_000,
             transaction_check_interval: 30_000,
-            transaction_check_max: 15,
+            transaction_check_max: UNLIMITED_CHECKS,
             validate_system_topic_when_update_topic: true,
             clear_retry_topic_when_delete_topic: true,
             default_query_max_num: 32,

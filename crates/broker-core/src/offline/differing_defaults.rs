@@ -103,6 +103,13 @@ const DIFFERING_DEFAULTS: &[DifferingDefault] = &[
         remedy: "keep that, or set timerMaxDelaySec=259200",
     },
     DifferingDefault {
+        key: "transactionCheckMax",
+        is_felt_by: |Migrated { config, .. }| !config.reject_transaction_message,
+        effect: "a transaction is checked until a producer commits it or rolls it back. Apache's broker drops it after \
+                 15 checks",
+        remedy: "keep that, or set transactionCheckMax=15, with which an outage can lose committed messages",
+    },
+    DifferingDefault {
         key: "useSeparateRetryQueue",
         is_felt_by: |migrated| migrated.has_priority_topics,
         effect: "the retries of a priority topic keep their priority. Apache's broker has one queue for them all",
@@ -191,10 +198,11 @@ mod tests {
     fn a_difference_is_named_where_it_is_felt_until_the_file_sets_the_value() {
         assert_eq!(
             named("", false),
-            "bindAddress brokerIP1 brokerRole flushDiskType fileReservedTime cleanFileForciblyEnable timerMaxDelaySec"
+            "bindAddress brokerIP1 brokerRole flushDiskType fileReservedTime cleanFileForciblyEnable timerMaxDelaySec \
+             transactionCheckMax"
         );
         let settled = "bindAddress=0.0.0.0 brokerIP1=mq1 brokerIP2=mq1 brokerRole=ASYNC_MASTER timerMaxDelaySec=259200 \
-            flushDiskType=ASYNC_FLUSH fileReservedTime=72 cleanFileForciblyEnable=true";
+            flushDiskType=ASYNC_FLUSH fileReservedTime=72 cleanFileForciblyEnable=true transactionCheckMax=15";
         for (more, has_priority_topics, expected) in [
             ("", false, ""),
             ("brokerRole=SYNC_MASTER", false, "inSyncReplicas"),
@@ -212,7 +220,7 @@ mod tests {
     #[test]
     fn a_default_in_the_list_of_a_running_broker_counts_as_unset() {
         let listed = "bindAddress=10.0.0.1\nbrokerIP1=mq1\nbrokerIP2=mq1\nhaListenPort=10912\ntimerMaxDelaySec=60\ninSyncReplicas=1\n\
-            flushDiskType=SYNC_FLUSH\nfileReservedTime=48\ncleanFileForciblyEnable=false";
+            flushDiskType=SYNC_FLUSH\nfileReservedTime=48\ncleanFileForciblyEnable=false\ntransactionCheckMax=20";
         for (role, expected) in [("SYNC_MASTER", "inSyncReplicas"), ("ASYNC_MASTER", "brokerRole")] {
             assert_eq!(named(&without_defaults(&format!("{listed}\nbrokerRole={role}")), false), expected);
         }

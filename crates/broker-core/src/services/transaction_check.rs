@@ -4,8 +4,11 @@
 //! A half message that is checked is copied to the end of its queue, so that the checker's offset can pass it. The
 //! copy has the number of its check, which rises only after an answer. A round queues the checks that are due in
 //! [`PendingChecks`], and they are sent as fast as the producers answer.
+//!
+//! Only the operator's `transactionCheckMax` gives a transaction up. Neither its age nor the answer "unknown" shows
+//! that it has not committed: Apache's clients give that answer whenever their listener throws.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +24,7 @@ use super::runner::Attempt;
 use super::transaction_age::prepared_ms;
 use crate::clients::Clients;
 use crate::clients::channel::{ClientChannel, Notification};
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, UNLIMITED_CHECKS};
 use crate::derived::{DerivedState, Occasion};
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
@@ -37,15 +40,19 @@ use crate::pipeline::writer::Writer;
 
 /// Half messages that wait for a producer stay in place until each round has to scan this many entries after them.
 const MAX_RESCAN: i64 = 65_536;
-/// A transaction is abandoned if its producer group stays disconnected or silent for this long.
-const MAX_WAIT_FOR_PRODUCER: Duration = Duration::from_secs(30 * 24 * 3_600);
+/// Without a limit, only this many checks get a number of their own. Each number takes a copy of the half message, so
+/// an outage would otherwise fill the log.
+const NUMBERED_CHECKS: i32 = 15;
+/// Transactions that stay open for this long are reported.
+const REPORT_AFTER_MS: i64 = 3_600_000;
 
 /// The service.
 pub(crate) struct TransactionCheck {
     writer: Arc<Writer>,
     clients: Arc<Clients>,
-    started: Duration,
     last_round: Duration,
+    /// Whose transactions were overdue in the last round, and have been reported.
+    overdue: BTreeSet<Recipients>,
 }
 
 /// What to do with an open transaction.
@@ -54,7 +61,7 @@ enum Verdict {
     TooYoung,
     /// It waits for a producer, for an answer, or for the end of its immunity.
     Postpone,
-    /// Its last check got no answer, and is queued again with the same number.
+    /// Its last check is queued again with the same number.
     Repeat,
     /// Its next check is due.
     Ask,
@@ -74,8 +81,8 @@ impl TransactionCheck {
     /// Begins with a pause: no producer is connected yet.
     pub(crate) fn new(writer: Arc<Writer>, clients: Arc<Clients>, wake: Unparker) -> Self {
         *writer.checks.lock() = PendingChecks::new(wake);
-        let started = writer.clock.uptime();
-        Self { writer, clients, started, last_round: started }
+        let last_round = writer.clock.uptime();
+        Self { writer, clients, last_round, overdue: BTreeSet::new() }
     }
 
     /// Scans the half messages when it is time, sends queued checks, and returns the pause until the next call.
@@ -91,9 +98,14 @@ impl TransactionCheck {
             for Recipients { group, topic } in silent {
                 self.writer.meta.config().events.emit(BrokerEvent::ChecksUnanswered { group, topic });
             }
+            let mut overdue = BTreeSet::new();
             for queue in self.writer.store.queues_of(HALVES) {
-                self.check(queue.queue_id(), now)?;
+                self.check(queue.queue_id(), now, &mut overdue)?;
             }
+            for Recipients { group, topic } in overdue.difference(&self.overdue).cloned() {
+                self.writer.meta.config().events.emit(BrokerEvent::TransactionsOverdue { group, topic });
+            }
+            self.overdue = overdue;
             self.last_round = now;
         }
         Ok(if self.send_queued(now)? { Duration::ZERO } else { (self.last_round + interval).saturating_sub(now) })
@@ -125,13 +137,15 @@ impl TransactionCheck {
         Ok(true)
     }
 
-    fn check(&self, queue_id: i32, now: Duration) -> Attempt {
+    fn check(&self, queue_id: i32, now: Duration, overdue: &mut BTreeSet<Recipients>) -> Attempt {
         let Writer { clock, meta, store, .. } = &*self.writer;
         let began_ms = clock.now_ms();
         let Some((mut next, end)) = unchecked(&self.writer, HALVES, queue_id)? else { return Ok(()) };
         let ops = Ops::read(&self.writer, queue_id)?;
         self.writer.checks.lock().remove_ended(|(queue, offset)| queue == queue_id && ops.ended.contains(&offset));
         let (mut postponed, mut seen, mut buffer) = (Vec::new(), HashSet::new(), Vec::new());
+        // The first ended transaction with a copy that the next round reads again.
+        let mut first_reread = i64::MAX;
         'scan: while next < end {
             // A large backlog can take the whole interval to scan, and its producers must not be idle meanwhile.
             self.send_queued(now)?;
@@ -145,12 +159,19 @@ impl TransactionCheck {
                     continue;
                 }
                 let half = read_record(store, entry.physical_offset, &mut buffer)?;
+                let first_offset = half.as_ref().map(origin);
+                if let Some(ended) = first_offset.filter(|offset| ops.ended.contains(offset)) {
+                    if !postponed.is_empty() {
+                        first_reread = first_reread.min(ended);
+                    }
+                    continue;
+                }
                 // A crash can leave two copies of one half message unchecked.
-                if half.as_ref().is_some_and(|half| ops.ended.contains(&origin(half)) || !seen.insert(origin(half))) {
+                if first_offset.is_some_and(|offset| !seen.insert(offset)) {
                     continue;
                 }
                 let is_in_the_way = entry.physical_offset < store.wanted_log_start() || end - next > MAX_RESCAN;
-                let verdict = half.as_ref().map(|half| self.judge(half, began_ms)).transpose()?;
+                let verdict = half.as_ref().map(|half| self.judge(half, began_ms, overdue)).transpose()?;
                 if let (Some(half), Some(Verdict::Repeat)) = (&half, &verdict) {
                     self.writer.checks.lock().queue(recipients_of(half), half, entry.physical_offset);
                 }
@@ -175,15 +196,20 @@ impl TransactionCheck {
         meta.offsets.commit(GROUP, HALVES, queue_id, next);
         // An op message is needed while a copy of its half message can still lie ahead.
         let needed_from = began_ms - meta.config().transaction_time_out;
-        let is_done =
-            |(_, last, stored): &&(i64, i64, i64)| postponed.is_empty() && *last < next && *stored < needed_from;
+        let is_done = |(_, last, stored): &&(i64, i64, i64)| *last < next.min(first_reread) && *stored < needed_from;
         if let Some((offset, ..)) = ops.read.iter().take_while(is_done).last() {
             meta.offsets.commit(GROUP, OPS, queue_id, offset + 1);
         }
         Ok(())
     }
 
-    fn judge(&self, half: &MessageRecord<'_>, now_ms: i64) -> Result<Verdict, Refusal> {
+    /// Also adds the recipients of a transaction that has been open for too long to `overdue`.
+    fn judge(
+        &self,
+        half: &MessageRecord<'_>,
+        now_ms: i64,
+        overdue: &mut BTreeSet<Recipients>,
+    ) -> Result<Verdict, Refusal> {
         let config = self.writer.meta.config();
         let state = self.writer.checks.lock().state(half);
         let is_answered = state == Some(CheckState::Answered);
@@ -200,18 +226,18 @@ impl TransactionCheck {
         if immunity_ms.is_some_and(|immunity_ms| age_ms <= immunity_ms) {
             return Ok(Verdict::Postpone);
         }
-        // Downtime does not count: no producer could connect then.
-        let waited = Duration::from_millis(age_ms.unsigned_abs()).min(self.writer.clock.uptime() - self.started);
-        let is_overdue = waited > MAX_WAIT_FOR_PRODUCER;
-        let Recipients { group, topic } = recipients_of(half);
-        if self.clients.producers.available(&group, &topic).is_empty() {
-            let cause = "no producer of the group connected for 30 days";
-            return Ok(if is_overdue { Verdict::GiveUp(cause) } else { Verdict::Postpone });
+        let recipients = recipients_of(half);
+        let has_producer = !self.clients.producers.available(&recipients.group, &recipients.topic).is_empty();
+        if age_ms > REPORT_AFTER_MS {
+            overdue.insert(recipients);
         }
+        if !has_producer {
+            return Ok(Verdict::Postpone);
+        }
+        let is_numbered = config.transaction_check_max != UNLIMITED_CHECKS || checks(half) < NUMBERED_CHECKS;
         Ok(match state {
             Some(CheckState::Queued | CheckState::InFlight) => Verdict::Postpone,
-            Some(CheckState::TimedOut) if is_overdue => Verdict::GiveUp("its check is still unanswered after 30 days"),
-            _ if is_answered || checks(half) == 0 => Verdict::Ask,
+            _ if (is_answered && is_numbered) || checks(half) == 0 => Verdict::Ask,
             _ => Verdict::Repeat,
         })
     }
