@@ -25,8 +25,8 @@ export interface RequestSettings {
   readonly keys: readonly Buffer[]
   /** The endpoint gets topics without it. */
   readonly namespace: string | undefined
-  /** A media type or `auto`; undefined for plain bytes. A CloudEvent's own type takes precedence. */
-  readonly contentType: string | undefined
+  /** A media type or `auto`. A CloudEvent's own type takes precedence. */
+  readonly contentType: string
 }
 
 /** The request for one attempt of a message. */
