@@ -98,6 +98,13 @@ describe('the gRPC port', () => {
     assert.equal((await client.receive('Plain', 'refusals')).code, 'MESSAGE_NOT_FOUND')
   })
 
+  it('refuses a client with a namespace, which would take the messages of the others', async () => {
+    using named = new GrpcClient(client.address, { metadata: { 'x-mq-namespace': 'test' } })
+    assert.match((await named.route('Plain')).status.message, /no namespaces for gRPC/)
+    using blank = new GrpcClient(client.address, { metadata: { 'x-mq-namespace': '' } })
+    assert.equal((await blank.route('Plain')).status.code, 'OK')
+  })
+
   it('refuses malformed requests', async () => {
     using nameless = new GrpcClient(client.address, { clientId: '' })
     assert.equal((await nameless.route('T')).status.code, 'CLIENT_ID_REQUIRED')

@@ -160,6 +160,13 @@ fn admit(
     let id = header("x-mq-client-id").unwrap_or_default();
     let is_valid = (1..=MAX_CLIENT_ID_BYTES).contains(&id.len());
     ensure!(is_valid, ClientIdRequired, "the metadata x-mq-client-id must have 1 to {MAX_CLIENT_ID_BYTES} bytes");
+    // Clients of different namespaces would take each other's messages.
+    ensure!(
+        header("x-mq-namespace").is_none_or(str::is_empty),
+        BadRequest,
+        "this broker has no namespaces for gRPC: remove the client's namespace, and keep applications apart by the \
+         names of their topics and groups"
+    );
     ensure!(class != Class::Data || !core.is_stopping(), InternalServerError, "the broker is shutting down");
     let user = identity.as_ref().and_then(|identity| identity.user.as_deref());
     let timeout = header("grpc-timeout").and_then(parse_timeout);
