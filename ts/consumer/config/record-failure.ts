@@ -12,6 +12,9 @@ const MAX_PARTS = 4
 const MAX_PROPERTIES_WITH_STACK = 20 * 1024
 /** A line of a stack as V8 writes it: it ends with a position, or with a word such as `(<anonymous>)`. */
 const FRAME = /^ {4}at .*(?::\d+|\)|<anonymous>)$/gm
+/** The password of a URL, which may have an unescaped `@` or `/`. Digits before a path are a port. */
+const URL_PASSWORD = /(:\/\/[^\s/:@]{0,256}:)(?!\d+[/?#])[^\s"']{1,512}(?=@)/g
+const SECRET_PARAMETER = /([?&;][\w.-]{0,40}(?:password|pwd|secret|token|api[_-]?key|signature)=)[^\s&;"']+/gi
 
 /**
  * Returns the name and message to store as a failure's reason, or undefined to store none. A stack is stored only if it
@@ -54,12 +57,18 @@ export function failureOf(
     const { name, message: text } = reason
     // So does the stack in a copy of the error.
     const revealsOriginal = given.includes(`: ${original}`) && !text.includes(original)
-    const stack = revealsOriginal ? framesOf({ stack: given, message: original }) : given
-    return { name, message: text, ...(stack !== '' && { stack }), timestamp: Date.now(), clientId: instance.clientId }
+    const stack = withoutUrlSecrets(revealsOriginal ? framesOf({ stack: given, message: original }) : given)
+    const failure = { name, message: withoutUrlSecrets(text), ...(stack !== '' && { stack }) }
+    return { ...failure, timestamp: Date.now(), clientId: instance.clientId }
   } catch (thrown) {
     report(toError(thrown), 'recording the reason for a failure')
     return undefined
   }
+}
+
+/** Drivers and `fetch()` quote the URL that has failed, and everybody who reads the dead letters would see it. */
+function withoutUrlSecrets(text: string): string {
+  return text.replace(URL_PASSWORD, '$1***').replace(SECRET_PARAMETER, '$1***')
 }
 
 function reasonOf(error: Error): ReturnType<FailureRedactor> {

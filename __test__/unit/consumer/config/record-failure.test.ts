@@ -18,6 +18,19 @@ function withFrames(error: Error, ...frames: string[]) {
   return Object.assign(error, { stack: [`${error.name}: ${error.message}`, ...frames].join('\n    at ') })
 }
 
+describe('the URLs in a failure', () => {
+  for (const [given, expected] of [
+    ['no route to postgres://shop:hunter2@db:5432/x', 'no route to postgres://shop:***@db:5432/x'],
+    ['redis://:p@ss/word@cache failed', 'redis://:***@cache failed'],
+    ['GET https://api/x?id=7&access_token=abc&n=1', 'GET https://api/x?id=7&access_token=***&n=1'],
+    ['http://registry:8080/@scope/name for a@b.example', 'http://registry:8080/@scope/name for a@b.example']
+  ] as const) {
+    it(`are stored without their secrets: ${expected}`, () => {
+      assert.equal(stored(new Error('failed', { cause: new Error(given) })).message, `failed: ${expected}`)
+    })
+  }
+})
+
 describe('the stack of a failure', () => {
   it('has the frames of the error and of its causes, without their messages', () => {
     const cause = withFrames(new TypeError('secret'), 'connect (db.js:1:1)')
