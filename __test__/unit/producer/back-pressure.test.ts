@@ -97,6 +97,17 @@ describe('back-pressure', () => {
     await producer.shutdown()
   })
 
+  it('keeps one error for all sends that it rejects in a burst', async () => {
+    const { remoting, producer, sends } = await busy(10, { onBackPressure: 'fail' })
+    const rejected = () => producer.send({ topic: 'T', body: 'b' }).catch((error: unknown) => error)
+    const burst = await Promise.all(Array.from({ length: 100 }, rejected))
+    assert.equal(new Set(burst).size, 1)
+    assert.notEqual(await rejected(), burst[0])
+    remoting.sends.forEach(stored)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
   it('fails sends at once with onBackPressure: fail, and says which limit it is', async () => {
     const { remoting, producer, sends } = await busy(10, { onBackPressure: 'fail' })
     await assert.rejects(

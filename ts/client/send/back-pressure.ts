@@ -46,6 +46,7 @@ export class BackPressure {
   #unwrittenBytes = 0
   #waitingOneways = 0
   #isAdmitting = false
+  #rejection: BusyError | undefined
 
   /** Without settings there is no limit. */
   constructor(settings?: BackPressureSettings) {
@@ -137,6 +138,15 @@ export class BackPressure {
     this.#isAdmitting = true
     // Not at once, because the caller may be in the middle of a send queue or a batch.
     void SOON.then(() => this.#admitWaiting())
+  }
+
+  /**
+   * The error of a send that may not wait for room. The sends of one burst share it: no rejection is handled before the
+   * burst ends, and an error of its own would keep 2 KB for each until then.
+   */
+  rejection(): BusyError {
+    if (this.#rejection === undefined) void SOON.then(() => (this.#rejection = undefined))
+    return (this.#rejection ??= this.busy('was rejected'))
   }
 
   /** The error of a send that found no room. */

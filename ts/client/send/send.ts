@@ -210,7 +210,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     if (signal?.aborted === true) this.handleAbort()
     else if (!backPressure.isFullFor(this.mode)) this.start()
     else if (backPressure.wait(this)) this.#watch()
-    else this.#fail(backPressure.busy('was rejected'))
+    else this.#fail(backPressure.rejection())
     this.#isBeginning = false
   }
 
