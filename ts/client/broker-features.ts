@@ -15,6 +15,11 @@ export interface Features extends Capabilities {
   readonly checksOrder: boolean
   /** Whether it is this package's, which stores the sends of a connection in order. Undefined until that is known. */
   readonly isOwn: boolean | undefined
+  /**
+   * False if the settings of Apache's broker keep messages out of their lite topics. True if they do not, or cannot be
+   * read. Undefined until a send needs to know.
+   */
+  readonly fillsLiteTopics?: boolean
   /** Set if it compresses the connections that ask for that. */
   readonly compresses?: true
   /** Set if it keeps the claims of unordered members, and ends them with their connections. */
@@ -23,6 +28,14 @@ export interface Features extends Capabilities {
   readonly checksHandles?: true
   /** The longest exact delay of a retry, in milliseconds. Absent if its retries have only delay levels. */
   readonly maxRetryDelayMs?: number
+}
+
+/** Apache's broker has both off by default. It then acknowledges a message for a lite topic, which no reader gets. */
+const LITE_SETTING_OFF = /^(?:enableLmq|enableMultiDispatch)=false\s*$/m
+
+/** Whether a send to a lite topic has to wait for the broker's settings. A proxy does not show those of its brokers. */
+export function needsLiteSettings({ isOwn, isProxy, fillsLiteTopics }: Features): boolean {
+  return isOwn !== true && !isProxy && fillsLiteTopics === undefined
 }
 
 /** The features in the response to a heartbeat. Brokers up to 0.5.0 respond as Apache's 5.x does. */
@@ -82,7 +95,8 @@ export class BrokerFeatures {
   /** A heartbeat has got its response. */
   note(address: string, features: Features): void {
     const known = this.#known.get(address)
-    this.#known.set(address, { ...features, isOwn: features.isOwn ?? known?.isOwn })
+    const lite = known?.fillsLiteTopics !== undefined && { fillsLiteTopics: known.fillsLiteTopics }
+    this.#known.set(address, { ...features, ...lite, isOwn: features.isOwn ?? known?.isOwn })
     this.version++
     if (known === undefined) this.#onFirst(address, features)
   }
@@ -116,6 +130,13 @@ export class BrokerFeatures {
       // Every response carries the version, also a refusal.
       const heartbeat = { code: RequestCode.HEART_BEAT, body: encodeHeartbeat(this.#clientId, [producerGroup], []) }
       this.note(address, featuresIn(await this.#remoting.invoke(address, heartbeat, options)))
+      return
+    }
+    if (needsLiteSettings(known)) {
+      // A refusal has no body, so a user who may not read the settings can still send.
+      const { body } = await this.#remoting.invoke(address, { code: RequestCode.GET_BROKER_CONFIG }, options)
+      this.#known.set(address, { ...known, fillsLiteTopics: !LITE_SETTING_OFF.test(body.toString()) })
+      this.version++
       return
     }
     // Only transactions for lite topics need this, because Apache's broker logs an error for it.

@@ -129,6 +129,13 @@ export function noLiteTransactionsError(brokerName: string, topic: string): NotS
   )
 }
 
+function noLiteTopicsError(brokerName: string, topic: string): NotSupportedError {
+  return new NotSupportedError(
+    `broker ${brokerName} would never deliver a message to a lite topic of ${topic}, so it was not sent: Apache's broker ` +
+      'needs version 5.5.0, with enableLmq=true and enableMultiDispatch=true'
+  )
+}
+
 /** Why a broker must not get a send. */
 export interface Objection {
   readonly error: RocketMQError
@@ -147,6 +154,8 @@ export function objectionOf(content: SendContent, { bulk }: SendPlan, destinatio
     return { error: noLiteTransactionsError(brokerName, topic), isFinal: true }
   }
   if (features === undefined) return undefined
+  if (liteTopic !== undefined && features.fillsLiteTopics === false)
+    return { error: noLiteTopicsError(brokerName, topic), isFinal: true }
   if (timer && !features.hasTimers) return { error: noTimersError(brokerName, topic), isFinal: false }
   if (batch && bulk !== undefined && !batcher.listSupport.allows(features, bulk)) {
     return { error: new UnsafeListError(brokerName, topic), isFinal: false }

@@ -9,6 +9,7 @@
 import { type RocketMQError, ConnectionError, TimeoutError } from '../../errors.js'
 import type { BrokerBatcher } from './broker-batcher.js'
 import { kindOf } from './broker-faults.js'
+import { needsLiteSettings } from '../broker-features.js'
 import { type SendContent, isLiteHalf } from './content.js'
 import type { Destination } from './destination.js'
 import { turnError, unknownTypeError, unsentError } from './failure.js'
@@ -129,6 +130,7 @@ export function waitOf(
   if (content.compress && sender.compressesFirst(content, plan, mode, batcher)) return 'compression'
   const isJavaBatch = content.batch || sender.isAutoBatched(content)
   if (features === undefined && (isBulk || isJavaBatch || dependsOnBroker(content))) return 'features'
+  if (content.liteTopic !== undefined && (features === undefined || needsLiteSettings(features))) return 'features'
   if (features?.isOwn === undefined && isLiteHalf(content)) return 'features'
   if (isJavaBatch && sender.queueTypes.isUnknown(batcher.master, topic)) return 'queueType'
   const pace = mode === 'oneway' ? undefined : paceOf(batcher, content, isBulk)
