@@ -222,7 +222,9 @@ export type {
 } from './admin/topics/lite-topics.js'
 export type { FailureReason } from './admin/dead-letters/failure-reasons.js'
 export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages/messages.js'
-export type { ReplayOptions, ReplaySelection } from './admin/dead-letters/replay.js'
+export type { ReplaySelection } from './admin/dead-letters/replay.js'
+export type { ReplayOptions } from './admin/dead-letters/replay-target.js'
+export type { QueueChangeOptions } from './admin/topics/key-order.js'
 export type {
   BrokerStorage,
   DroppedMessages,

@@ -115,7 +115,7 @@ export class Admin {
     this.groups = new GroupAdmin(requests, this.topics)
     this.schedules = new ScheduleAdmin(requests)
     this.quotas = new QuotaAdmin(requests)
-    this.brokers = new BrokerAdmin(requests)
+    this.brokers = new BrokerAdmin(requests, (values, where) => this.cluster.updateSettings(values, where))
     this.replicas = new ReplicaAdmin(requests)
     this.peers = new PeerAdmin(requests, this.replicas)
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
@@ -142,6 +142,7 @@ export class Admin {
    *
    * @returns the changes that this call has made, or with `dryRun` those that it would make
    * @throws InvalidArgumentError for a mistake, and for a deletion or a loss of messages without `allowDeletions`
+   * @throws InvalidArgumentError for a change of queues that would reorder the keys of an orderly group, without `force`
    * @throws NotSupportedError for quotas, schedules, group limits and a topic's retention on Apache's brokers
    */
   apply(declaration: UntypedDeclaration, options?: ApplyOptions<UntypedKind>): Promise<AppliedChange<UntypedKind>[]>

@@ -19,7 +19,8 @@ const FLAG_TERMS: Readonly<Record<string, string>> = {
   'certificate of tls.cert': 'certificate of --tls-cert',
   'tls.passphrase': 'ROCKETMQ_TLS_PASSPHRASE',
   'needs allowDeletions': 'needs --allow-deletions',
-  'without onlyGroup': 'without --only-group',
+  'set onlyGroup: false': 'pass --to-topic',
+  'set force: true': 'pass --force',
   'name one of them': 'name one with --cluster'
 }
 /** Its command depends on what exists already, so it is no fixed phrase. */

@@ -80,7 +80,7 @@ export async function replay(
   report: (progress: ReplayProgress) => void
 ): Promise<ReplayProgress> {
   const [group, reason] = [query.text('group'), query.optional('reason')]
-  const options = { onlyGroup: query.flag('onlyGroup'), signal }
+  const options = { onlyGroup: query.optional('onlyGroup') === undefined ? undefined : query.flag('onlyGroup'), signal }
   if (query.optional('queueOffset') !== undefined) {
     const letters = [await messageAt(admin, query, { signal })]
     return { sent: await admin.messages.replay(group, { ...options, letters, all: true }), total: 1 }

@@ -129,7 +129,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
     findings.push(
       warning(
         `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}${lastError(after.letterFailure)}`,
-        `rocketmq-native dlq -g ${asArgument(group)} lists them by reason; after the fix, dlq replay -g ${asArgument(group)} ${isLite(after) ? 'sends them to their lite topics again' : '--only-group redelivers them'}`
+        `rocketmq-native dlq -g ${asArgument(group)} lists them by reason; after the fix, dlq replay -g ${asArgument(group)} ${isLite(after) ? 'sends them to their lite topics again' : 'redelivers them'}`
       )
     )
   }

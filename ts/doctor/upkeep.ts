@@ -67,7 +67,7 @@ export function unequalSettings(
       const values = own.map(({ address, config }) => `${config[name] ?? 'unset'} at ${address}`)
       return warning(
         `the replicas of ${brokerName} differ in ${name} (${values.join(', ')}), so a failover changes it`,
-        `set ${name} for the cluster with config --replicas --set; if it needs a restart, give it the same value in the broker.conf of every node`
+        `set ${name} for the cluster with config set; if it needs a restart, give it the same value in the broker.conf of every node`
       )
     })
   })

@@ -73,13 +73,13 @@ describe('steering a cluster', () => {
     const stopped = admin.messages.replay('Stopped', { signal: stop.signal, onSent: () => stop.abort() })
     await assert.rejects(stopped, { code: 'RMQ_ABORTED' })
     await admin.messages.replay('Stopped')
-    await assertStored('Stopped', 8)
+    await assertStored('%RETRY%Stopped', 4)
   })
 
   it('sends no dead letter twice when two replays meet', async () => {
     await giveUp('Met', 4)
     await Promise.allSettled([admin.messages.replay('Met'), admin.messages.replay('Met')])
-    await assertStored('Met', 8)
+    await assertStored('%RETRY%Met', 4)
   })
 
   it('replays again within seconds after a replay was killed', async () => {
@@ -92,7 +92,7 @@ describe('steering a cluster', () => {
     await assert.rejects(admin.messages.replay('Killed'), /another replay of \S+ is running/)
     // A lock that is only not renewed lasts for a minute.
     await until('the lock is free', () => admin.messages.replay('Killed').catch(() => 0), { timeoutMs: 30_000 })
-    await assertStored('Killed', 8)
+    await assertStored('%RETRY%Killed', 4)
   })
 
   it('sets offsets of resting groups only, where the broker would rewind running members', async () => {

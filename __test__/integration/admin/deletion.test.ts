@@ -396,6 +396,6 @@ it('takes no topic for deleted whose broker is away for a moment of a replay', a
     doAfterResponse() {}
   }
   await using admin = await startAdmin(setup.server, { rpcHook, mqClientApiTimeout: LONG_MS })
-  await admin.messages.replayOne(letter, 'shop')
+  await admin.messages.replayOne(letter, 'shop', { onlyGroup: false })
   assert.equal(String((await next(consumer)).body), 'letter')
 })

@@ -161,6 +161,7 @@ describe('among 300 groups', () => {
 })
 
 describe('a replay', () => {
+  const TO_TOPIC = { onlyGroup: false }
   const remoting = new RemotingClient()
   after(() => remoting.close())
 
@@ -180,8 +181,8 @@ describe('a replay', () => {
   }
 
   for (const [group, target, options] of [
-    ['ToGroup', '%RETRY%ToGroup', { onlyGroup: true }],
-    ['ToTopic', 'ToTopic', {}],
+    ['ToGroup', '%RETRY%ToGroup', {}],
+    ['ToTopic', 'ToTopic', TO_TOPIC],
     ['Filtered', '%RETRY%Filtered', { onlyGroup: true, filter: () => true }]
   ] as const) {
     it(`sends 2,000 dead letters in their order, in at most 200 round trips: ${group}`, async () => {
@@ -205,7 +206,7 @@ describe('a replay', () => {
     const onProgress = (count: number): void => void ((sent = count) === 40 && stop.abort())
     await assert.rejects(admin.messages.replay('Stopped', { signal: stop.signal, onProgress }), { code: 'RMQ_ABORTED' })
     assert.equal(await admin.messages.replay('Stopped'), 300 - sent)
-    assert.deepEqual(await bodiesIn('Stopped', 300), bodies)
+    assert.deepEqual(await bodiesIn('%RETRY%Stopped', 300), bodies)
   })
 
   it('sends nothing more once onSent has stopped it, by its signal or by its filter', async () => {
@@ -222,9 +223,9 @@ describe('a replay', () => {
     const bodies = numbered('m', 100)
     await admin.topics.create('Closed', { perm: 4 })
     await giveUp('Failing', bodies, body => (body === 'm0040' ? { RETRY_TOPIC: 'Closed' } : {}))
-    await assert.rejects(admin.messages.replay('Failing'))
+    await assert.rejects(admin.messages.replay('Failing', TO_TOPIC))
     await admin.topics.update('Closed', { perm: 6 })
-    await admin.messages.replay('Failing')
+    await admin.messages.replay('Failing', TO_TOPIC)
     assert.deepEqual(await bodiesIn('Closed', 1), ['m0040'])
     assert.deepEqual(await bodiesIn('Failing', 99), bodies.toSpliced(40, 1))
     assert.equal(await admin.messages.countDeadLetters('Failing'), 0)
@@ -232,7 +233,7 @@ describe('a replay', () => {
 
   it('sends a dead letter to its topic only when the one before it with its ordering key is stored', async () => {
     await giveUp('Keyed', numbered('m', 50), () => ({ __SHARDINGKEY: 'customer' }))
-    const { mostInFlight } = await measure(({ messages }) => messages.replay('Keyed'))
+    const { mostInFlight } = await measure(({ messages }) => messages.replay('Keyed', TO_TOPIC))
     assert.ok(mostInFlight < 8, `${mostInFlight} requests`)
   })
 
@@ -240,7 +241,7 @@ describe('a replay', () => {
     const bodies = numbered('m', 70)
     await giveUp('Limited', bodies)
     await admin.quotas.set({ topic: 'Limited' }, { sendMessagesPerSecond: 8 })
-    assert.equal(await admin.messages.replay('Limited'), 70)
+    assert.equal(await admin.messages.replay('Limited', TO_TOPIC), 70)
     assert.deepEqual(await bodiesIn('Limited', 70), bodies)
   })
 
@@ -254,7 +255,7 @@ describe('a replay', () => {
     })
     const reads = invoke.mock.calls.filter(({ arguments: [, { code }] }) => code === RequestCode.READ_MESSAGES)
     assert.equal(reads.length, once.reads)
-    assert.deepEqual(await bodiesIn('ByKey', 1), ['m0000'])
+    assert.deepEqual(await bodiesIn('%RETRY%ByKey', 1), ['m0000'])
   })
 
   it('sends a dead letter once although `letters` has it twice', async () => {

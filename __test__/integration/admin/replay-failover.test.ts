@@ -29,7 +29,7 @@ it('a replay records at the new master what it has sent, and frees its lock ther
   // The quota keeps the replay busy during the hand-over.
   await admin.quotas.set({ topic: 'Jobs' }, { sendMessagesPerSecond: 25 })
   let sent = 0
-  const replayed = admin.messages.replay('workers', { onSent: () => sent++ })
+  const replayed = admin.messages.replay('workers', { onlyGroup: false, onSent: () => sent++ })
   await until('it has begun', () => sent > 0)
   const master = await cluster.master()
   await makeMaster(

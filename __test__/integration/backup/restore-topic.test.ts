@@ -335,7 +335,7 @@ describe('a restore of one topic', { concurrency: 2 }, () => {
     await admin.topics.delete('%DLQ%g')
     await site.restore('--topic', '%DLQ%g')
     assert.deepEqual(await lettersOf(), expected)
-    assert.equal(await admin.messages.replay('g'), 1)
+    assert.equal(await admin.messages.replay('g', { onlyGroup: false }), 1)
     assert.deepEqual(await bodiesOf(admin, topic), ['fails', 'fails'])
   })
 

@@ -110,7 +110,7 @@ describe('rocketmq-native consume --post', () => {
   const [BYTES, JSON_TYPE, FORM] = ['application/octet-stream', 'application/json', 'application/x-www-form-urlencoded']
 
   for (const [topic, flags, types] of [
-    ['Untyped', '', [BYTES, BYTES, BYTES, BYTES, BYTES, BYTES, 'a/b']],
+    ['Untyped', '', ['text/csv', JSON_TYPE, FORM, JSON_TYPE, BYTES, BYTES, 'a/b']],
     ['Fixed', '--content-type c/d', ['c/d', 'c/d', 'c/d', 'c/d', 'c/d', 'c/d', 'a/b']],
     ['Auto', '--content-type auto', ['text/csv', JSON_TYPE, FORM, JSON_TYPE, BYTES, BYTES, 'a/b']]
   ] as const) {
@@ -137,7 +137,7 @@ describe('rocketmq-native consume --post', () => {
     await using _ = new Cli(words('Typed', endpoint.url, '--content-type auto --post-attempts 1'), env())
     assert.match(await deadLetters('Typed'), /415.*--content-type/)
     const { stdout } = await succeeds(['messages', 'export', '-t', 'Typed'], env())
-    await succeeds(['dlq', 'replay', '-g', 'Typed', '--all'], env())
+    await succeeds(['dlq', 'replay', '-g', 'Typed', '--all', '--to-topic'], env())
     await using importing = new Cli(['messages', 'import', '-t', 'Typed'], env())
     importing.stdin.end(stdout)
     assert.equal(await importing.exited(), 0, importing.stderr)

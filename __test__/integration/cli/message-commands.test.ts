@@ -62,7 +62,7 @@ describe('message commands', () => {
       ['n', 2],
       ['y', 0]
     ] as const) {
-      const command = `"${process.execPath}" "${main}" dlq replay -g Asked -n ${server.nameServerAddress}`
+      const command = `"${process.execPath}" "${main}" dlq replay -g Asked --to-topic -n ${server.nameServerAddress}`
       const child = spawn('script', ['-qec', command, '/dev/null'])
       const closed = once(child, 'close')
       let screen = ''

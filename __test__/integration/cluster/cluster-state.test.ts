@@ -110,7 +110,7 @@ it('a setting of the cluster reaches replaced nodes, further groups and standbys
   assert.equal(await retentionAt(admin, archive!.address), '2160 broker')
 
   await admin.cluster.updateSettings({ transactionCheckMax: '9' }, { broker: 'broker-a' })
-  assert.equal((await admin.brokers.config(standby!.address))['transactionCheckMax'], '15')
+  assert.equal((await admin.brokers.config(standby!.address))['transactionCheckMax'], '2147483647')
 
   const [replaced, own] = site.nodes
   await replaced!.stop()

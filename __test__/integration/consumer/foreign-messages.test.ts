@@ -66,7 +66,7 @@ describe('messages of other clients', () => {
     await create('Replayed', '%DLQ%replayed')
     await store('%DLQ%replayed', 'x', { ...UNUSUAL, RETRY_TOPIC: 'Replayed' })
     await stored('%DLQ%replayed', 1)
-    assert.equal(await admin.messages.replay('replayed'), 1)
+    assert.equal(await admin.messages.replay('replayed', { onlyGroup: false }), 1)
     await admin.messages.resend((await stored('Replayed', 1))[0]!)
     assert.deepEqual((await stored('Replayed', 2)).map(unusualOf), [UNUSUAL, UNUSUAL])
   })
@@ -96,8 +96,11 @@ describe('messages of other clients', () => {
     await store('%DLQ%mixed', 'no room for the original id', { ...origin, long: 'x'.repeat(32_620) })
     await store('%DLQ%mixed', 'c', origin)
     await stored('%DLQ%mixed', 5)
-    await assert.rejects(admin.messages.replay('mixed'), /replayed 3, and skipped 2 dead letters .* original topic/)
-    await assert.rejects(admin.messages.replay('mixed'), /replayed 0, and skipped 2 dead letters/)
+    await assert.rejects(
+      admin.messages.replay('mixed', { onlyGroup: false }),
+      /replayed 3, and skipped 2 dead letters .* original topic/
+    )
+    await assert.rejects(admin.messages.replay('mixed', { onlyGroup: false }), /replayed 0, and skipped 2 dead letters/)
     assert.deepEqual(
       (await stored('Mixed', 3)).map(({ body }) => String(body)),
       ['a', 'b', 'c']

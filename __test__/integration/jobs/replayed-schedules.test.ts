@@ -58,7 +58,7 @@ describe("the schedule of an ordinary user's copy", { concurrency: true }, () =>
   it('is that of the dead letter, also when the first message is gone', async () => {
     await using t = await setUp()
     await t.admin.topics.purge(topic, { before: 2 ** 45 })
-    await t.team.messages.replay('g')
+    await t.team.messages.replay('g', { onlyGroup: false })
     const copy = await t.last()
     assert.notEqual(copy.msgId, t.job.msgId)
     assert.deepEqual(copy.schedule, t.job.schedule)

@@ -146,6 +146,9 @@ describe('the tools for lite topics', () => {
       (await messagesOf('Failed', 'a')).map(({ body }) => String(body)),
       ['a.0', 'a.0']
     )
+    await admin.groups.create('Bystander', { liteParent: 'Failed' })
+    await assert.rejects(admin.messages.replay('Failed', { all: true }), /would also reach Bystander.*onlyGroup: false/)
+    assert.equal((await messagesOf('Failed', 'a')).length, 2)
   })
 
   it('replay a message of a lite topic to only an ordinary group of the parent', async () => {

@@ -83,15 +83,17 @@ describe('doctor', () => {
       (await examineBrokers(admin, await admin.brokers.list())).filter(({ what }) => what.includes('differ in'))
     const set = ['config', '--set', 'fileReservedTime=96', '-n', namesrvAddr]
     await until('all replicas are registered', async () => (await admin.brokers.list())[0]?.brokerAddrs.size === 3)
-    assert.match((await succeeds(set)).stderr, /--replicas changes all/)
+    await succeeds([...set, '--broker', (await cluster.master()).brokerAddress])
     assert.match((await warnings())[0]!.what, /differ in fileReservedTime .*96 at/)
-    await succeeds([...set, '--replicas'])
+    await succeeds(set)
     assert.deepEqual(await warnings(), [])
+    await admin.brokers.updateConfig('broker-a', { fileReservedTime: '100' })
+    assert.deepEqual(await warnings(), [], 'a name stands for all replicas')
 
     const master = await cluster.master()
     const slave = cluster.nodes.find(each => each !== master)!
     await slave.stop()
-    const { stderr } = await succeeds(['config', '--set', 'fileReservedTime=120', '--replicas', '-n', namesrvAddr])
+    const { stderr } = await succeeds(['config', '--set', 'fileReservedTime=120', '-n', namesrvAddr])
     assert.equal(stderr.match(/warning: broker broker-a at \S+ may lack the change/g)?.length, 1)
     assert.match(stderr, /fileReservedTime changed for the cluster/)
   })

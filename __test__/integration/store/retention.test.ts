@@ -383,7 +383,7 @@ describe('dead letters', () => {
     await deadLetter(['a'])
     await loseLogFiles()
     clock.advance(13 * DAY_MS)
-    assert.equal(await admin.messages.replay('billing'), 1)
+    assert.equal(await admin.messages.replay('billing', { onlyGroup: false }), 1)
     assert.deepEqual(await bodiesOf(admin, 'Orders'), ['a'])
     assert.match(await run('topics show %DLQ%billing'), /14 d \(dead letters\)/)
     clock.advance(DAY_MS)

@@ -49,8 +49,10 @@ export const MEMBER_STEPS = {
     }
     // The dead letters of a topic that does not exist stay, and the replay says so when it has sent the others.
     const lacksTopic = subscriber.deadLetters.messages.some(({ spec }) => !model.topics.has(spec.topic))
+    // For an absent group on a master like Apache's, the default may be to refuse.
+    const onlyGroup = world.mode === 'masters' ? true : undefined
     await world.wait.retry('a replay', () =>
-      admin.messages.replay(subscriber.group, { onlyGroup: true, onSent }).catch((error: Error) => {
+      admin.messages.replay(subscriber.group, { onlyGroup, onSent }).catch((error: Error) => {
         if (!lacksTopic || !error.message.includes('which was deleted')) throw error
       })
     )

@@ -54,7 +54,13 @@ export async function deleteTopic(world: World, topic: Topic): Promise<void> {
 
 async function update(world: World, topic: Topic, readQueueNums: number, writeQueueNums: number): Promise<void> {
   world.model.rebalancedAt = world.model.next()
-  await world.wait.retry('resizing', () => world.admin.topics.update(topic.name, { readQueueNums, writeQueueNums }))
+  const resize = (force: boolean): Promise<void> =>
+    world.admin.topics.update(topic.name, { readQueueNums, writeQueueNums }, { force })
+  const overrule = (error: Error): Promise<void> => {
+    if (error.message.includes('overtake')) world.trace.count('resize refused', error.message)
+    return resize(true)
+  }
+  await world.wait.retry('resizing', () => resize(false).catch(overrule))
   world.model.confirmed.set(`topic ${topic.name}`, { readQueueNums, writeQueueNums })
 }
 

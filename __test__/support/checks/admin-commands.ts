@@ -118,7 +118,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       assert.match(await run('dlq', 'ls', '-g', GROUP), /order 3\n$/)
       assert.doesNotMatch(await run('dlq', 'ls', '-g', GROUP, '--all'), /already replayed/)
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP, '--key', 'other'), { group: GROUP, sent: 0 })
-      assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 1 })
+      assert.deepEqual(await json('dlq', 'replay', '-g', GROUP, '--to-topic'), { group: GROUP, sent: 1 })
       assert.match(await run('dlq', 'ls', '-g', GROUP, '--all'), /refused \(already replayed\)/)
       assert.match(await run('dlq', 'ls', '-g', GROUP, '--all', '--json'), /"replayed":true/)
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 0 })

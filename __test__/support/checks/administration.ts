@@ -199,13 +199,13 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
       await producer.send({ topic: ORDERS, body: refused, tags: 'new' })
       await until('it is a dead letter', async () => (await admin.messages.countDeadLetters(GROUP)) === 1)
       refused = undefined
-      assert.equal(await admin.messages.replay(GROUP), 1)
+      assert.equal(await admin.messages.replay(GROUP, { onlyGroup: false }), 1)
       await until('it is consumed', () => received1('bad order') === 1)
       assert.equal(await admin.messages.replay(GROUP), 0)
       assert.equal((await listOf(admin.messages.deadLetters(GROUP, { all: true }))).length, 1)
       // To the group alone: the topic gets nothing.
       const { queues } = await admin.topics.stats(ORDERS)
-      assert.equal(await admin.messages.replay(GROUP, { all: true, onlyGroup: true }), 1)
+      assert.equal(await admin.messages.replay(GROUP, { all: true }), 1)
       await until('it is consumed again', () => received1('bad order') === 2)
       assert.deepEqual((await admin.topics.stats(ORDERS)).queues, queues)
       assert.equal(await admin.messages.countDeadLetters('NeverSeen'), 0)

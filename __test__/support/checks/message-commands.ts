@@ -97,17 +97,17 @@ export function describeMessageCommands(name: string, nameServer: () => string):
 
       await using typo = start(`dlq replay -g Selective --id ${ids[2]} FFFF`)
       await typo.failsWith(/no matching dead letter FFFF, so nothing was replayed/)
-      assert.match(await run(`dlq replay -g Selective --id ${ids[2]}`), /^replayed 1 dead letter /)
+      assert.match(await run(`dlq replay -g Selective --to-topic --id ${ids[2]}`), /^replayed 1 dead letter /)
       assert.match(await run('dlq ls -g Selective --key price-2'), new RegExp(`${ids[1]} +price-2 .*\\n$`))
-      assert.match(await run('dlq replay -g Selective --key price-2'), /^replayed 1 /)
-      assert.match(await run('dlq replay -g Selective --reason typeerror'), /^replayed 2 /)
+      assert.match(await run('dlq replay -g Selective --to-topic --key price-2'), /^replayed 1 /)
+      assert.match(await run('dlq replay -g Selective --to-topic --reason typeerror'), /^replayed 2 /)
       assert.match(await run('dlq replay -g Selective --reason typeerror'), /^replayed 0 /)
       assert.equal(JSON.parse(await run('dlq ls -g Selective --json')).failure.message, 'db 1 is down')
       assert.match(
         await run(`messages show -t Selective ${ids[1]}`),
         /DEAD_LETTER \(replayed since\) TypeError: price 2 is/
       )
-      assert.equal(await admin.messages.replay(topic), 1)
+      assert.equal(await admin.messages.replay(topic, { onlyGroup: false }), 1)
       assert.equal(await admin.messages.countDeadLetters(topic), 0)
 
       const copies = (await stored(topic, 10)).slice(5)

@@ -100,6 +100,11 @@ export class DeadLetterQueue {
     return this.#max - this.#next - this.#replayed.size
   }
 
+  /** The offset of the next dead letter to be stored. */
+  get end(): number {
+    return this.#max
+  }
+
   isPending(offset: number): boolean {
     return offset >= this.#next && !this.#replayed.has(offset)
   }

@@ -3,8 +3,9 @@ import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { originOf } from '../../message/origin.js'
 import { timers } from '../../timers.js'
-import { type GroupRedelivery, checkOrigins, republish } from '../messages/redelivery.js'
+import { type GroupRedelivery, republish } from '../messages/redelivery.js'
 import { type AdminCallOptions, type AdminRequests, unlessRefused } from '../requests/requests.js'
+import type { ReplayTarget } from './replay-target.js'
 
 /** A killed process repeats at most one batch. */
 const MAX_LETTERS = 100
@@ -23,6 +24,7 @@ export interface Outcome {
 /** Decides which dead letters can be in flight together without losing their order, and sends them. */
 export class ReplayBatches {
   readonly #requests: AdminRequests
+  readonly #target: ReplayTarget
   readonly #redelivery: GroupRedelivery | undefined
   readonly #maxSize: number
   /** By topic. */
@@ -30,14 +32,12 @@ export class ReplayBatches {
   /** It begins at one, so that a missing permission or a diverted copy shows before many are sent. */
   #size = 1
 
-  /**
-   * @param redelivery undefined for a replay to the original topics
-   * @param grows false keeps every batch at one dead letter
-   */
-  constructor(requests: AdminRequests, redelivery: GroupRedelivery | undefined, grows: boolean) {
+  /** @param grows false keeps every batch at one dead letter */
+  constructor(requests: AdminRequests, target: ReplayTarget, grows: boolean) {
     this.#maxSize = grows ? MAX_LETTERS : 1
     this.#requests = requests
-    this.#redelivery = redelivery
+    this.#target = target
+    this.#redelivery = target.redelivery
   }
 
   /** Splits dead letters into batches. Send each before asking for the next. */
@@ -65,7 +65,7 @@ export class ReplayBatches {
   async send(batch: readonly MessageExt[]): Promise<Outcome[]> {
     const startMs = timers.now()
     // For each batch, because a topic may be deleted during a long replay.
-    const errors = await checkOrigins(this.#requests, batch, this.#redelivery?.group, {})
+    const errors = await this.#target.check(batch, {})
     const outcomes = await Promise.all(
       batch.map(async letter => {
         const error = errors.get(letter)

@@ -5,24 +5,13 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import type { ClientAdmin } from '../groups/clients.js'
 import { DeadLetterQueue, deadLetterQueuesOf } from './dead-letter-queue.js'
 import { queueOf } from '../requests/read-queue.js'
-import { GroupRedelivery } from '../messages/redelivery.js'
 import { type Outcome, ReplayBatches } from './replay-batches.js'
 import { lockForReplay } from './replay-lock.js'
-import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
+import { type ReplayContext, type ReplayOptions, ReplayTarget } from './replay-target.js'
+import type { AdminRequests } from '../requests/requests.js'
 import { hasResponseCode } from '../requests/requests.js'
-
-/** Where a dead letter is replayed to. */
-export interface ReplayOptions extends AdminCallOptions {
-  /**
-   * Redelivers only to the group that failed, through its retry topic. A running orderly group gets the message after
-   * the first delay level, with its attempts still counted.
-   * @default false
-   */
-  readonly onlyGroup?: boolean
-}
 
 /** Which dead letters `replay()` sends. */
 export interface ReplaySelection {
@@ -43,24 +32,24 @@ export interface ReplaySelection {
 
 interface Pass extends ReplaySelection {
   readonly queue: MessageQueue
+  /** The offset at which a scan ends. */
+  readonly end?: number | undefined
 }
 
 /** Replays dead letters and records which. @returns how many were sent */
 export async function replayDeadLetters(
-  requests: AdminRequests,
-  clients: ClientAdmin,
+  context: ReplayContext,
   group: string,
   options: ReplayOptions & ReplaySelection
 ): Promise<number> {
+  const { requests } = context
   const foreign = options.letters?.find(({ storedTopic }) => storedTopic !== deadLetterTopicOf(group))
   if (foreign !== undefined)
     throw new InvalidArgumentError(`message ${foreign.msgId} is not a dead letter of group ${group}`)
   const queues = await deadLetterQueuesOf(requests, group, options)
-  const redelivery =
-    options.onlyGroup === true && queues.length > 0
-      ? await GroupRedelivery.open(requests, clients, group, options)
-      : undefined
-  return new Replay(requests, new ReplayBatches(requests, redelivery, !isSteered(options)), options).run(queues)
+  if (queues.length === 0) return 0
+  const target = await ReplayTarget.open(context, group, options)
+  return new Replay(requests, new ReplayBatches(requests, target, !isSteered(options)), options).run(queues)
 }
 
 /** Whether what the caller learns about one dead letter may decide whether the next is sent. */
@@ -86,7 +75,9 @@ class Replay {
   }
 
   async run(queues: readonly MessageQueue[]): Promise<number> {
-    for (const queue of queues) await this.#pass({ ...this.#options, queue })
+    // A copy that fails again may become a dead letter in a later queue, and must not be sent a second time.
+    const ends = this.#options.letters === undefined ? await Promise.all(queues.map(queue => this.#endOf(queue))) : []
+    for (const [at, queue] of queues.entries()) await this.#pass({ ...this.#options, queue, end: ends[at] })
     const letters = this.#diverted
     const divertedTo = new Map(letters.map(queueOf).map(queue => [queue.key, queue]))
     for (const queue of divertedTo.values()) await this.#pass({ queue, letters })
@@ -98,7 +89,11 @@ class Replay {
     )
   }
 
-  async #pass({ queue, all = false, filter, letters }: Pass): Promise<void> {
+  async #endOf(queue: MessageQueue): Promise<number> {
+    return (await DeadLetterQueue.load(this.#requests, queue, { ...this.#options, offsetsOnly: true })).end
+  }
+
+  async #pass({ queue, end = Infinity, all = false, filter, letters }: Pass): Promise<void> {
     const [requests, options] = [this.#requests, this.#options]
     const given = letters?.filter(letter => queueOf(letter.withTopic(letter.storedTopic)).key === queue.key)
     if (given?.length === 0) return
@@ -108,6 +103,7 @@ class Replay {
     const isWanted = (letter: MessageExt): boolean => all || stored.isPending(letter.queueOffsetNumber)
     async function* selected(): AsyncGenerator<MessageExt, void, void> {
       for await (const letter of given ?? stored.read({ all, signal: options.signal })) {
+        if (letter.queueOffsetNumber >= end) return
         await hold()
         if (isWanted(letter) && (filter === undefined || filter(letter))) yield letter
       }

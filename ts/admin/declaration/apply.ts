@@ -26,7 +26,7 @@ const SECTIONS = {
   schedules: 'any',
   settings: 'any'
 } as const
-const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange', 'onWarning']
+const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'force', 'directory', 'onChange', 'onWarning']
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
 const MASTER_WAIT_MS = 10_000
@@ -61,19 +61,20 @@ export async function apply(
 async function applyEntries(
   admin: AdminParts,
   made: ReadonlyMap<Entry, AppliedChange<AnyKind>[]>,
-  { cluster, signal, dryRun, allowDeletions, onChange }: ApplyOptions<AnyKind>,
+  { cluster, signal, dryRun, allowDeletions, force, onChange }: ApplyOptions<AnyKind>,
   warn: (warning: string) => void
 ): Promise<void> {
   const entries = [...made.keys()]
   const topics = new Map(
     entries.filter(({ path }) => path[0] === 'topics').map(({ path, isAbsent }) => [String(path[1]), !isAbsent])
   )
-  const plan = async (entry: Entry, survey = new Survey(admin, { cluster, signal }, topics)): Promise<Step[]> => {
+  const newSurvey = (): Survey => new Survey(admin, { cluster, signal }, topics, force === true || dryRun === true)
+  const plan = async (entry: Entry, survey = newSurvey()): Promise<Step[]> => {
     const steps = await entry.plan(survey).catch((error: unknown) => Promise.reject(located(entry.path, error)))
     if (!dryRun && !allowDeletions) steps.forEach(step => refuseLoss(step.path ?? entry.path, step.change))
     return steps
   }
-  const survey = new Survey(admin, { cluster, signal }, topics)
+  const survey = newSurvey()
   await survey.masters()
   const plans = await mapInTurns(entries, async entry => ({ entry, steps: await plan(entry, survey) }))
   const warnings = await mapInTurns(entries, async entry => (await entry.warnings?.(survey)) ?? [])
@@ -108,7 +109,7 @@ function checkOptions(options: ApplyOptions<AnyKind>): void {
   const unknown = Object.keys(options).find(name => !OPTIONS.includes(name))
   if (unknown !== undefined)
     throw new InvalidArgumentError(`apply() has no option ${excerpt(unknown)}${suggestion(unknown, OPTIONS)}`)
-  for (const name of ['dryRun', 'allowDeletions'] as const) {
+  for (const name of ['dryRun', 'allowDeletions', 'force'] as const) {
     if (typeof (options[name] ?? false) !== 'boolean') throw new InvalidArgumentError(`${name} must be true or false`)
   }
 }

@@ -33,11 +33,15 @@ export interface AdminParts {
 export class Survey {
   readonly #lists = new Map<string, Promise<unknown>>()
 
-  /** @param declaredTopics whether each will exist */
+  /**
+   * @param declaredTopics whether each will exist
+   * @param mayMoveKeys whether queues may change while an orderly group is behind
+   */
   constructor(
     readonly admin: AdminParts,
     readonly where: BrokerChoice,
-    readonly declaredTopics: ReadonlyMap<string, boolean> = new Map()
+    readonly declaredTopics: ReadonlyMap<string, boolean> = new Map(),
+    readonly mayMoveKeys = false
   ) {}
 
   /** Reads a list once. */

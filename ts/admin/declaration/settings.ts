@@ -7,6 +7,7 @@ import type { SettingDeclarations } from './types.js'
 
 /** A lower value of these deletes messages, and so may a broker's own. */
 const RETENTION = new Set(['fileReservedTime', 'commitLogMaxBytes'])
+const PLAIN_VALUE = /^(?:0|[1-9]\d*|true|false)$/
 
 /** @throws InvalidArgumentError */
 export function settingEntry(path: Path, name: string, given: unknown): Entry {
@@ -25,7 +26,7 @@ export function settingEntry(path: Path, name: string, given: unknown): Entry {
     const present = ofCluster?.[name] ?? undefined
     // Apache's brokers have only their own settings.
     const isSet = ofCluster === undefined ? to === undefined || effective.every(it => it === to) : present === to
-    const overridden = to === undefined ? -1 : (await sourcesOf(survey)).findIndex(it => it && it[name] !== 'cluster')
+    const overridden = to === undefined ? -1 : await overriddenAt(survey, name, to)
     if (isSet && overridden < 0) return []
     const action = to === undefined ? 'delete' : present === undefined ? 'create' : 'update'
     const settings = [{ name: 'value', from: effective[Math.max(overridden, 0)], to }]
@@ -34,6 +35,14 @@ export function settingEntry(path: Path, name: string, given: unknown): Entry {
     return [{ change: { action, kind: 'setting', name, settings, ...(loss !== undefined && { loss }) }, run }]
   }
   return { path, isAbsent: false, plan }
+}
+
+/** The index of a master that has got another value since the cluster's was set, or -1. */
+async function overriddenAt(survey: Survey, name: string, to: string): Promise<number> {
+  const values = (await configsOf(survey)).map(config => config[name]?.replace(/^0+(?=\d)/, ''))
+  // A value for the replicas of one broker has the source `cluster` too. Brokers may spell other values differently.
+  const expected = PLAIN_VALUE.test(to) ? to : values[0]
+  return (await sourcesOf(survey)).findIndex((it, at) => it && (it[name] !== 'cluster' || values[at] !== expected))
 }
 
 function lossOf(name: string, effective: readonly (string | undefined)[], to: string | undefined): string | undefined {

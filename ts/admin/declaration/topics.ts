@@ -3,6 +3,7 @@ import { RouteError } from '../../errors.js'
 import { counted } from '../../format.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { pause, timers } from '../../timers.js'
+import { checkKeysMayMove } from '../topics/key-order.js'
 import { defaultRetentionMs } from '../topics/retention.js'
 import { isBrokerAttribute, requestedKey } from '../topics/topic-attributes.js'
 import type { TopicConfig, TopicSettings } from '../topics/topic-settings.js'
@@ -70,7 +71,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
   }
   const plan = async (survey: Survey): Promise<Step[]> => {
     const [{ topics }, { signal }, present] = [survey.admin, survey.where, await settingsByBrokerOf(survey, name)]
-    return planPerBroker(
+    const steps = await planPerBroker(
       survey,
       {
         kind: 'topic',
@@ -79,7 +80,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
         wanted: present.size === 0 ? wanted : changeable,
         brokers: brokers as string[] | undefined,
         check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists, hasBothCounts }),
-        create: (flat, on) => topics.create(name, settingsOf(flat), { brokers: on, signal }),
+        create: (flat, on) => topics.create(name, settingsOf(flat), { brokers: on, signal, force: true }),
         update: async (flat, on) => {
           // Our broker removes a queue only if nobody writes to it.
           const { readQueueNums, ...first } = flat
@@ -87,17 +88,25 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
             'writeQueueNums' in first &&
             on.some(each => Number(readQueueNums) < Number(present.get(each)!['readQueueNums']))
           for (const part of shrinks ? [first, { readQueueNums }] : [flat])
-            await topics.update(name, settingsOf(part), { brokers: on, signal })
+            await topics.update(name, settingsOf(part), { brokers: on, signal, force: true })
         },
         lossBy: (changed, on) => lossBy(survey, name, changed, on),
         wideningBy: wideningOfTopic
       },
       present
     )
+    // It is checked here and not by the steps, so that a refusal comes before any change.
+    if (present.size > 0 && steps.some(movesKeys))
+      await checkKeysMayMove(survey.admin.requests, name, { signal, force: survey.mayMoveKeys })
+    return steps
   }
   const settle = async (survey: Survey): Promise<void> =>
     untilRouted(survey, name, (brokers as string[] | undefined) ?? (await survey.masters()))
   return { path, isAbsent: false, plan, warnings, settle }
+}
+
+function movesKeys({ change }: Step): boolean {
+  return change.action === 'create' || change.settings.some(({ name }) => name === 'writeQueueNums')
 }
 
 /** A broker has a topic a moment before the name servers do, and only the request that has created it waits for them. */

@@ -147,10 +147,12 @@ export interface DescribeOptions extends AdminCallOptions {
 
 /** Options of `Admin#apply`. */
 export interface ApplyOptions<Kind extends AnyKind = EntryKind> extends DescribeOptions {
-  /** Returns the changes without making them, also those that need `allowDeletions`. @default false */
+  /** Returns the changes without making them, also those that need `allowDeletions` or `force`. @default false */
   readonly dryRun?: boolean | undefined
   /** Lets it delete what is declared absent, and make changes that drop stored messages. @default false */
   readonly allowDeletions?: boolean | undefined
+  /** Lets it change a topic's queues while an orderly group is behind, which can reorder keys. @default false */
+  readonly force?: boolean | undefined
   /** Where the relative paths of password files start. @default the working directory */
   readonly directory?: string | undefined
   /** Called after each change, so that those before a failure are known too. */

@@ -25,10 +25,11 @@ import { countReasons } from '../dead-letters/failure-reasons.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
 import { queueOf, readQueue } from '../requests/read-queue.js'
-import { GroupRedelivery, checkOrigins, republish, sendCopy, sendMessage } from './redelivery.js'
+import { republish, sendCopy, sendMessage } from './redelivery.js'
 import type { NextTimers, NextTimersOptions } from './timers.js'
 import { nextTimers, recallTimer } from './timers.js'
-import type { ReplayOptions, ReplaySelection } from '../dead-letters/replay.js'
+import { type ReplayContext, type ReplayOptions, ReplayTarget } from '../dead-letters/replay-target.js'
+import type { ReplaySelection } from '../dead-letters/replay.js'
 import { replayDeadLetters } from '../dead-letters/replay.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import type { DroppedMessages, PurgeOptions } from '../topics/retention.js'
@@ -336,23 +337,24 @@ export class MessageAdmin {
    * `replay()` in `letters`.
    *
    * @returns the `msgId` of the copy
-   * @throws InvalidArgumentError if the message names no original topic, or that topic was deleted
+   * @throws InvalidArgumentError if the message names no original topic, that topic was deleted, or the copy cannot
+   *   reach only this group
    */
   async replayOne(message: MessageExt, group: string, options: ReplayOptions = {}): Promise<string> {
     checkMessage(message)
-    const onlyGroup = options.onlyGroup === true ? group : undefined
-    const error = (await checkOrigins(this.#requests, [message], onlyGroup, options)).get(message)
+    const target = await ReplayTarget.open(this.#replayContext, group, options)
+    const error = (await target.check([message], options)).get(message)
     if (error !== undefined) throw error
-    if (onlyGroup === undefined) return (await republish(this.#requests, message, options)).msgId
-    const redelivery = await GroupRedelivery.open(this.#requests, this.#clients, group, options)
+    const { redelivery } = target
+    if (redelivery === undefined) return (await republish(this.#requests, message, options)).msgId
     const { msgId, diverted } = await redelivery.send(message, options)
     if (diverted !== undefined) await redelivery.send(diverted, options)
     return msgId
   }
 
   /**
-   * Replays the dead letters of a group to their original topics, oldest first. Each copy has a new `msgId`, and the
-   * original one in the property `__ORIGINAL_MSG_ID`. The dead letters stay stored, and brokers record which were
+   * Delivers the dead letters that a group has now to that group again, oldest first. Each copy has a new `msgId`, and
+   * the original one in the property `__ORIGINAL_MSG_ID`. The dead letters stay stored, and brokers record which were
    * replayed, so the next call skips them. A `signal` stops the replay once the copies in flight, at most 100, are sent
    * and recorded. If `onSent` aborts it, no further one is sent.
    *
@@ -360,13 +362,13 @@ export class MessageAdmin {
    * which it creates.
    *
    * @returns how many were sent
-   * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
-   *   read their retry topic (pull consumers, broadcasting and lite groups). Also at the end, if dead letters were skipped because they cannot be
-   *   sent, such as one whose topic was deleted; these stay pending
+   * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup: true` if the group reads
+   *   no retry topic. Also at the end, if dead letters were skipped, because their topic was deleted or they would reach
+   *   other groups; these stay pending
    */
   async replay(group: string, options: ReplayOptions & ReplaySelection = {}): Promise<number> {
     options.letters?.forEach(checkMessage)
-    return replayDeadLetters(this.#requests, this.#clients, group, options)
+    return replayDeadLetters(this.#replayContext, group, options)
   }
 
   /**
@@ -380,6 +382,10 @@ export class MessageAdmin {
     const address = await this.#requests.masterAddress(queueOf(message), options)
     const fields = { topic, msgId: message.offsetMsgId }
     await this.#requests.invoke(address, RequestCode.RESUME_CHECK_HALF_MESSAGE, { fields }, options)
+  }
+
+  get #replayContext(): ReplayContext {
+    return { requests: this.#requests, clients: this.#clients, topics: this.#topics }
   }
 
   async #queues(topic: string, options: AdminCallOptions): Promise<MessageQueue[]> {

@@ -5,15 +5,7 @@ import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { Bulk } from '../../client/send/bulk.js'
 import { findMessage } from '../../client/stored-messages.js'
 import { checkSendTopic } from '../../client/validators.js'
-import {
-  AbortedError,
-  BrokerError,
-  InvalidArgumentError,
-  NotSupportedError,
-  RouteError,
-  TimeoutError,
-  excerpt
-} from '../../errors.js'
+import { AbortedError, BrokerError, InvalidArgumentError, RouteError, excerpt } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { createUniqueId } from '../../message/message-id.js'
 import type { Message } from '../../message/message.js'
@@ -23,13 +15,10 @@ import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
 import { hasMaster } from '../../route/topic-route-data.js'
 import { pause, timers } from '../../timers.js'
-import type { ClientAdmin } from '../groups/clients.js'
-import { readMembers } from '../groups/group-members.js'
-import { readLiteGroupInfo } from '../groups/lite-groups.js'
 import { originOf } from '../../message/origin.js'
 import { ORIGINAL_MSG_ID, REPLAY_OF, letterName } from './message-content.js'
 import { queueOf } from '../requests/read-queue.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { unlessRefused } from '../requests/requests.js'
 
 /** The brokers' default. */
@@ -173,25 +162,6 @@ export async function republish(requests: AdminRequests, letter: MessageExt, opt
   return sendCopy(requests, letter, origin, '', options)
 }
 
-async function checkNotLite(
-  requests: AdminRequests,
-  brokers: readonly BrokerAt[],
-  group: string,
-  options: AdminCallOptions
-): Promise<void> {
-  // Brokers refuse this for other groups. Naming any lite topic saves them a scan of all lite topics.
-  const infos = await Promise.all(
-    brokers.map(({ address }) =>
-      unlessRefused(readLiteGroupInfo(requests, address, { group, liteTopic: '-' }, options))
-    )
-  )
-  const parent = infos.find(info => info !== undefined)?.text('parentTopic')
-  if (parent === undefined) return
-  throw new InvalidArgumentError(
-    `lite group ${group} reads no retry topic, so a replay cannot reach only this group: replay to all groups of topic ${parent}`
-  )
-}
-
 /**
  * Redelivers dead letters to one group. A copy in its retry topic starts with fresh attempts. But while the group holds queue locks,
  * brokers divert such a copy to the dead letters (`broker/processor/SendMessageProcessor.java#handleRetryAndDLQ`), so an orderly
@@ -202,37 +172,11 @@ export class GroupRedelivery {
   readonly #requests: AdminRequests
   #holdsLocks: boolean
 
-  private constructor(requests: AdminRequests, group: string, holdsLocks: boolean) {
+  /** @param holdsLocks whether the group is known to be orderly and running */
+  constructor(requests: AdminRequests, group: string, holdsLocks: boolean) {
     this.#requests = requests
     this.group = group
     this.#holdsLocks = holdsLocks
-  }
-
-  /** @throws InvalidArgumentError when the connected members would never get the dead letters */
-  static async open(
-    requests: AdminRequests,
-    clients: ClientAdmin,
-    group: string,
-    options: AdminCallOptions
-  ): Promise<GroupRedelivery> {
-    try {
-      const brokers = await requests.brokersOfGroup(group, options)
-      await checkNotLite(requests, brokers, group, options)
-      const members = await readMembers(requests, brokers, group, options)
-      if (members === undefined) return new GroupRedelivery(requests, group, false)
-      if (!members.subscriptions.some(({ topic }) => topic === retryTopicOf(group))) {
-        throw new InvalidArgumentError(
-          `the members of group ${group} do not read its retry topic: replay to the original topics, without onlyGroup`
-        )
-      }
-      const { properties } = await clients.consumer(group, members.connections[0]!.clientId, options)
-      return new GroupRedelivery(requests, group, properties['PROP_CONSUMEORDERLY'] === 'true')
-    } catch (error) {
-      // The kind of group is unknown, and a send-back reaches both kinds.
-      if (error instanceof BrokerError || error instanceof NotSupportedError || error instanceof TimeoutError)
-        return new GroupRedelivery(requests, group, true)
-      throw error
-    }
   }
 
   /** The topic that the next copy is sent to; undefined if dead letters are sent back instead. */
@@ -241,8 +185,8 @@ export class GroupRedelivery {
   }
 
   /**
-   * Redelivers one dead letter. `diverted` is its copy if that became a dead letter after all, because an orderly member has just joined
-   * or was killed. The caller has to send that one; no dead letter that is sent after this result is diverted.
+   * Redelivers one dead letter. `diverted` is its copy if that became a dead letter after all, because the group holds
+   * locks that were not known. The caller has to send that one; no dead letter that is sent after this result is diverted.
    */
   async send(letter: MessageExt, options: CopyOptions): Promise<{ msgId: string; diverted?: MessageExt }> {
     const requests = this.#requests

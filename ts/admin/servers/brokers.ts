@@ -5,10 +5,17 @@ import { RequestCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
+import { type StateChange, stateChange } from '../cluster-state/state-changes.js'
 import type { GroupLag } from '../groups/lag.js'
 import { inspectBacklog, parseLag } from '../groups/lag.js'
 import { changeSettings, parseProperties } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
+
+/** Changes settings of all replicas of a broker. */
+type UpdateReplicas = (
+  values: Readonly<Record<string, string>>,
+  options: AdminCallOptions & { readonly broker: string }
+) => Promise<StateChange>
 
 /** A counter over one time window (`remoting/protocol/body/BrokerStatsItem.java`). */
 export interface StatsItem {
@@ -70,9 +77,11 @@ export type SettingSource = 'cluster' | 'broker' | 'start'
 /** Brokers and their clusters; `admin.brokers`. Pass a broker by address, or by name to mean its master. */
 export class BrokerAdmin {
   readonly #requests: AdminRequests
+  readonly #updateReplicas: UpdateReplicas
 
-  constructor(requests: AdminRequests) {
+  constructor(requests: AdminRequests, updateReplicas: UpdateReplicas) {
     this.#requests = requests
+    this.#updateReplicas = updateReplicas
   }
 
   /** All registered brokers with their clusters and addresses, sorted by name. */
@@ -103,19 +112,26 @@ export class BrokerAdmin {
     return sources === undefined ? undefined : (JSON.parse(sources) as Record<string, SettingSource>)
   }
 
-  /** Changes settings of a running broker, which persists them. @throws InvalidArgumentError for a name or value that it does not accept */
+  /**
+   * Changes settings of a running broker, which persists them.
+   *
+   * @param broker a name changes all replicas with that name, so that the values outlast a failover. An address changes
+   *   only that process
+   * @throws InvalidArgumentError for a name or value that it does not accept
+   */
   async updateConfig(
     broker: string,
     changes: Readonly<Record<string, string>>,
     options: AdminCallOptions = {}
-  ): Promise<void> {
+  ): Promise<StateChange> {
     const { brokerName, address } = await this.#requests.broker(broker, options)
-    await changeSettings(
-      `broker ${brokerName}`,
-      changes,
-      () => this.config(address, options),
-      body => this.#requests.invoke(address, RequestCode.UPDATE_BROKER_CONFIG, { body }, options)
-    )
+    let result = stateChange([])
+    const write = async (body: string): Promise<void> => {
+      if (address === broker) await this.#requests.invoke(address, RequestCode.UPDATE_BROKER_CONFIG, { body }, options)
+      else result = await this.#updateReplicas(changes, { ...options, broker })
+    }
+    await changeSettings(`broker ${brokerName}`, changes, () => this.config(address, options), write)
+    return result
   }
 
   /**

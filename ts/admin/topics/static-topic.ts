@@ -3,7 +3,7 @@ import { InvalidArgumentError, RouteError, quoted } from '../../errors.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
-import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
+import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { hasResponseCode } from '../requests/requests.js'
 import { DEFAULT_TOPIC } from '../../message/topics.js'
 
@@ -17,6 +17,7 @@ interface BrokerMapping {
   readonly epoch: number
   readonly perm: number
 }
+import { type QueueChangeOptions, checkKeysMayMove } from './key-order.js'
 
 const MAX_QUEUES = 65_535
 /** The epoch increment between two versions of a mapping (`TopicQueueMappingUtils.java#createTopicConfigMapping`). */
@@ -31,7 +32,7 @@ export async function putStaticTopic(
   requests: AdminRequests,
   topic: string,
   queues: number,
-  where: BrokerChoice
+  where: QueueChangeOptions
 ): Promise<void> {
   checkTopic(topic)
   checkNotSystemTopic(topic)
@@ -58,6 +59,7 @@ export async function putStaticTopic(
       `topic ${topic} has ${present} queues, and the queue count of a static topic can only increase`
     )
   }
+  if (present > 0) await checkKeysMayMove(requests, topic, where)
   const targets = [...mappings].filter(([, { address }]) => isChosen.has(address))
   for (let id = present; id < queues; id++) addQueue(id, targets)
   const epoch = Math.max(Date.now(), ...[...mappings.values()].map(mapping => mapping.epoch + EPOCH_STEP))

@@ -13,6 +13,7 @@ import { readPages } from '../requests/pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from '../requests/requests.js'
 import { hasResponseCode, isChosen, orIfUnsupported } from '../requests/requests.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
+import { type QueueChangeOptions, checkKeysMayMove, readGroupsOf } from './key-order.js'
 import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js'
 import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
@@ -144,9 +145,9 @@ export class TopicAdmin {
    * leaves out the broker's notes about that topic's messages, such as the attribute `retry.topics`.
    *
    * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the topic exists on one of
-   *   the brokers; nothing is changed
+   *   the brokers; nothing is changed. Also as {@link update} does, if the topic exists on other brokers
    */
-  async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
+  async create(topic: string, settings: TopicSettings = {}, where: QueueChangeOptions = {}): Promise<void> {
     const { topic: _model, ...own }: TopicSettings & { readonly topic?: string } = settings
     const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, { ...own, attributes: copyableAttributes(own) })
     checkTopicSettings(config)
@@ -159,6 +160,7 @@ export class TopicAdmin {
         { reason: 'exists' }
       )
     }
+    await checkKeysMayMove(this.#requests, topic, where, brokers)
     await this.#put(
       brokers,
       brokers.map(() => config),
@@ -172,15 +174,19 @@ export class TopicAdmin {
    *
    * @param where @default all brokers that have the topic
    * @throws BrokerError (17) if one of them lacks the topic; nothing is changed
+   * @throws InvalidArgumentError for another number of write queues while an orderly group has unfinished messages,
+   *   unless `force` is set; nothing is changed
    * @throws InvalidArgumentError if a broker refuses to remove queues; the other settings are changed
    */
-  async update(topic: string, settings: TopicSettings, where: BrokerChoice = {}): Promise<void> {
+  async update(topic: string, settings: TopicSettings, where: QueueChangeOptions = {}): Promise<void> {
     checkTopic(topic)
     const brokers = await this.#toUpdate(topic, settings, where)
     const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
     const changes = withoutUnchangedAttributes(settings, present)
     const configs = present.map(config => wantedConfig(config, changes))
     for (const config of configs) checkTopicSettings(config)
+    if (configs.some(({ writeQueueNums }, at) => writeQueueNums !== present[at]!.writeQueueNums))
+      await checkKeysMayMove(this.#requests, topic, where)
     const masters = await this.#put(brokers, configs, where)
     if (
       configs.some(
@@ -212,9 +218,9 @@ export class TopicAdmin {
    *
    * @param queues the total number of queues
    * @param where the brokers that get the new queues. @default the only cluster
-   * @throws InvalidArgumentError if the topic already has that many queues, or is not static
+   * @throws InvalidArgumentError if the topic already has that many queues, or is not static. Also as {@link update} does
    */
-  async putStatic(topic: string, queues: number, where: BrokerChoice = {}): Promise<void> {
+  async putStatic(topic: string, queues: number, where: QueueChangeOptions = {}): Promise<void> {
     await putStaticTopic(this.#requests, topic, queues, where)
   }
 
@@ -269,14 +275,7 @@ export class TopicAdmin {
   /** The sorted groups that subscribe to a topic or have offsets in it. */
   async groups(topic: string, options: AdminCallOptions = {}): Promise<string[]> {
     checkTopic(topic)
-    const groups = await Promise.all(
-      (await this.#requests.mastersOf(topic, options)).map(async ({ address }) => {
-        const code = RequestCode.QUERY_TOPIC_CONSUME_BY_WHO
-        const { body } = await this.#requests.invoke(address, code, { fields: { topic } }, options)
-        return ResponseBody.parse('the group list', body).texts('groupList')
-      })
-    )
-    return [...new Set(groups.flat())].sort(compareText)
+    return readGroupsOf(this.#requests, await this.#requests.mastersOf(topic, options), topic, options)
   }
 
   /** Reads raw consume queue entries: `count` (default 10) from offset `from` (default 0). */

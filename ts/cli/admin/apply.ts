@@ -12,6 +12,7 @@ interface Options extends AdminCommandOptions {
   readonly dryRun?: true
   readonly check?: true
   readonly allowDeletions?: true
+  readonly force?: true
 }
 
 const EXAMPLE = `
@@ -37,6 +38,7 @@ export function applyCommand(terminal: Terminal): Command {
     .option('--dry-run', 'show the changes without making them')
     .option('--check', 'as --dry-run, and exit with 1 if anything differs')
     .option('--allow-deletions', 'also delete, and drop stored messages')
+    .option('--force', 'change queues even while an orderly group is behind')
     .addHelpText('after', EXAMPLE)
     .action((file: string, options: Options) => apply(terminal, file, options))
 }
@@ -61,7 +63,7 @@ function warningPrinter(terminal: Terminal): (warning: string) => void {
 async function apply(terminal: Terminal, file: string, options: Options): Promise<void> {
   const { DeclarationFile } = await import('./declaration-file.js')
   const { SECRETS_ENV } = await import('../../admin/declaration/secrets.js')
-  const { cluster, check, allowDeletions, json } = options
+  const { cluster, check, allowDeletions, force, json } = options
   const dryRun = options.dryRun ?? check
   const onChange = (change: AppliedChange<AnyKind>): void => {
     for (const line of json ? [toJson(change)] : linesOf(change)) terminal.print(line)
@@ -71,6 +73,7 @@ async function apply(terminal: Terminal, file: string, options: Options): Promis
     cluster,
     dryRun,
     allowDeletions,
+    force,
     directory: dirname(file),
     onChange,
     onWarning: warningPrinter(terminal),

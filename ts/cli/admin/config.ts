@@ -15,6 +15,7 @@ type Settings = Readonly<Record<string, string>>
 
 interface Options extends AdminCommandOptions {
   readonly broker?: string
+  readonly cluster?: string
   readonly nameServers?: true
   readonly set?: Settings
   readonly replicas?: true
@@ -24,9 +25,9 @@ const NOTES = `
 Examples:
   rocketmq-native config                          all settings of the broker
   rocketmq-native config flushDisk reservedTime   names that contain either
-  rocketmq-native config set fileReservedTime=48  change one while it runs
-  rocketmq-native config set fileReservedTime=720 --replicas
-                                                  the same for the whole cluster`
+  rocketmq-native config set fileReservedTime=48  change one for the cluster
+  rocketmq-native config set brokerPermission=4 --broker broker-b
+                                                  for the replicas of one broker`
 
 const SET_USAGE = 'to change settings, write: rocketmq-native config set name=value [name=value ...]'
 
@@ -34,13 +35,15 @@ const SET_USAGE = 'to change settings, write: rocketmq-native config set name=va
 export function configCommand(terminal: Terminal): Command {
   const command = adminCommand('config', 'print or change settings of a running broker')
     .argument('[parts...]', 'only settings whose names contain one of these; or "set" and name=value')
-    .option('-b, --broker <broker>', 'broker name or address; needed if there are several')
+    .option('-b, --broker <broker>', 'broker name, or the address of one replica')
+    .addOption(new Option('-c, --cluster <name>', 'the cluster to change').conflicts(['broker', 'nameServers']))
     .option('--name-servers', 'the settings of the name servers instead')
     .option('--set <name=value>', 'change a setting; can be repeated', pairs)
     .addOption(
-      new Option('--replicas', 'set for the cluster, or for all replicas of --broker').conflicts('nameServers')
+      new Option('--replicas', 'with an address as --broker, set for its other replicas too').conflicts('nameServers')
     )
   noEffect(command, ['--broker'], 'with --name-servers', ({ nameServers }: Options) => nameServers === true)
+  noEffect(command, ['--cluster'], 'without a change', (options: Options) => !isChange(command.args, options))
   noEffect(command, ['--json'], 'on a change', (options: Options) => isChange(command.args, options))
   return command
     .addHelpText('after', NOTES)
@@ -76,8 +79,7 @@ async function run(terminal: Terminal, parts: readonly string[], options: Option
   if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
   await withAdmin(terminal, options, async admin => {
     if (set !== undefined) {
-      if (options.replicas) return setForCluster(terminal, admin, set, options)
-      if (!nameServers) return setOnBroker(terminal, admin, set, options)
+      if (!nameServers) return setOnBrokers(terminal, admin, set, options)
       await admin.nameServers.updateConfig(set)
       return terminal.printError(`${Object.keys(set).join(', ')} changed on ${admin.nameServers.addresses.join(', ')}`)
     }
@@ -103,27 +105,17 @@ async function run(terminal: Terminal, parts: readonly string[], options: Option
   })
 }
 
-async function setOnBroker(terminal: Terminal, admin: Admin, set: Settings, options: Options): Promise<void> {
-  const broker = await theBroker(admin, options)
-  await admin.brokers.updateConfig(broker, set)
-  terminal.printError(`${Object.keys(set).join(', ')} changed on ${broker}`)
-  // A broker that is named by its address needs no name server, so only the warning depends on one.
-  const known = await registered(admin, broker).catch(() => undefined)
-  if (known !== undefined && known.brokerAddrs.size > 1)
-    terminal.printErrorWrapped(
-      `warning: the other replicas of ${known.brokerName} are unchanged; --replicas changes all`
-    )
-}
-
-async function setForCluster(terminal: Terminal, admin: Admin, set: Settings, options: Options): Promise<void> {
-  const known = options.broker === undefined ? undefined : await registered(admin, options.broker)
-  if (options.broker !== undefined && known === undefined)
-    throw new Error(`no name server lists the broker ${options.broker}, so its replicas are unknown`)
-  const broker = known?.brokerName
-  warnOfOutdated(terminal, await admin.cluster.updateSettings(set, { broker }))
-  terminal.printError(
-    `${Object.keys(set).join(', ')} changed for ${broker === undefined ? 'the cluster' : `the replicas of ${broker}`}`
-  )
+async function setOnBrokers(terminal: Terminal, admin: Admin, set: Settings, options: Options): Promise<void> {
+  const { broker, cluster, replicas } = options
+  const names = Object.keys(set).join(', ')
+  if (broker === undefined) {
+    warnOfOutdated(terminal, await admin.cluster.updateSettings(set, { cluster }))
+    return terminal.printError(`${names} changed for the cluster`)
+  }
+  const target = replicas ? (await registered(admin, broker))?.brokerName : broker
+  if (target === undefined) throw new Error(`no name server lists the broker ${broker}, so its replicas are unknown`)
+  warnOfOutdated(terminal, await admin.brokers.updateConfig(target, set))
+  terminal.printError(`${names} changed on ${target}`)
 }
 
 /** @param broker a name or an address */

@@ -1,4 +1,4 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { FailureReason } from '../../admin/dead-letters/failure-reasons.js'
 import { countReasons, failureText, reasonOf, stackLines } from '../../admin/dead-letters/failure-reasons.js'
@@ -38,6 +38,7 @@ interface Options extends AdminCommandOptions {
   readonly id?: readonly string[]
   readonly key?: string
   readonly onlyGroup?: true
+  readonly toTopic?: true
 }
 
 /** A row of the list of groups. */
@@ -58,16 +59,16 @@ const KEY_HELP = 'only dead letters with this key'
 const REASON_HELP = 'only dead letters whose failure reason contains this text, in any case'
 
 const NOTES = `
-Dead letters are republished to their original topics, where every subscribed
-group gets them; a terminal asks first. --only-group redelivers them only to
-the group that failed, unless that is a lite group. Brokers record which ones
-were replayed, so the next run skips them. Each copy has the original id in the
-property __ORIGINAL_MSG_ID.
+Only the group that failed gets its dead letters again. Those of a group that
+reads no retries, such as a lite group, go to their topic if no other group
+reads it. With --to-topic every group of the topic gets them; a terminal asks
+first. Brokers record which ones were replayed, so the next run skips them.
+Each copy has the original id in the property __ORIGINAL_MSG_ID.
 
 Examples:
-  rocketmq-native dlq replay -g billing --only-group
-  rocketmq-native dlq replay -g billing --only-group --reason ECONNREFUSED
-  rocketmq-native dlq replay -g billing --only-group --id <msgId>`
+  rocketmq-native dlq replay -g billing
+  rocketmq-native dlq replay -g billing --reason ECONNREFUSED
+  rocketmq-native dlq replay -g billing --id <msgId>`
 
 /** `rocketmq-native dlq` */
 export function deadLettersCommand(terminal: Terminal): Command {
@@ -91,7 +92,10 @@ export function deadLettersCommand(terminal: Terminal): Command {
       .option('--id <id...>', 'only the dead letters with these message ids')
       .option('--key <key>', KEY_HELP, nonBlank)
       .option('--all', 'include those that were replayed before')
-      .option('--only-group', 'redeliver only to this group')
+      .option('--only-group', 'never publish to the original topics')
+      .addOption(
+        new Option('--to-topic', 'publish to the original topics, for all their groups').conflicts('onlyGroup')
+      )
       .addOption(yesOption())
       .addHelpText('after', NOTES)
       .action((options: Options) => replay(terminal, options))
@@ -283,18 +287,15 @@ async function confirmRepublish(
   const others = [...new Set(groups.flat())].filter(group => group !== options.group)
   const including = others.length > 0 ? `, including ${others.join(', ')}` : ''
   terminal.printError(`Every group that subscribes to ${topics.join(', ')} will get these messages again${including}.`)
-  const lag = await admin.groups.lag(options.group!).catch(() => undefined)
-  if (lag?.queues.some(({ lite }) => lite) !== true)
-    terminal.printError(`Use --only-group to redeliver them only to ${options.group}.`)
   await confirm(terminal, `Republish ${counted(total, 'dead letter')}?`, options)
 }
 
 async function replay(terminal: Terminal, options: Options): Promise<void> {
-  const { all = false, onlyGroup = false, reason, id, key, yes } = options
+  const { all = false, toTopic = false, reason, id, key, yes } = options
   const group = options.group!
   const isSelective = [reason, id, key].some(given => given !== undefined)
   // Scripts are not prompted.
-  const asks = !onlyGroup && !yes && terminal.stdin.isTTY
+  const asks = toTopic && !yes && terminal.stdin.isTTY
   await withAdmin(terminal, options, async admin => {
     const { total, topics, letters }: Preview =
       isSelective || asks
@@ -310,7 +311,7 @@ async function replay(terminal: Terminal, options: Options): Promise<void> {
       const onProgress = (count: number): void => bar.update((sent = count), total)
       await admin.messages.replay(group, {
         all,
-        onlyGroup,
+        onlyGroup: toTopic ? false : options.onlyGroup,
         signal,
         onProgress,
         ...(isSelective && (letters === undefined ? { filter: filterOf(options) } : { letters }))

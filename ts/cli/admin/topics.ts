@@ -28,6 +28,7 @@ import {
   withAdmin,
   yesOption
 } from './command.js'
+import type { QueueChangeOptions } from '../../admin/topics/key-order.js'
 import type { PurgeFlags } from './purge.js'
 import { confirmAndPurge, inFlightOf, inFlightText, withPurgeFlags, waitingFor, waitingText } from './purge.js'
 import { changeRetention, retentionOf } from './retention.js'
@@ -42,6 +43,7 @@ interface Options extends AdminCommandOptions {
   readonly perm?: number
   readonly order?: true
   readonly static?: true
+  readonly force?: true
   readonly type?: string
   readonly retention?: number | 'default'
   readonly liteExpiration?: number | 'never'
@@ -99,6 +101,7 @@ function settings(command: Command): Command {
     .option('-w, --write-queues <n>', 'queues that producers write to', whole(1, 65_535))
     .option('-p, --perm <perm>', 'rw, r or w', permOf)
     .option('--static', 'a static topic: --queues is the total across brokers, and can only increase')
+    .option('--force', 'change queues even while an orderly group is behind')
     .option('--order', 'pin the queue list on the name servers, for ordered messages')
     .option(
       '--type <type>',
@@ -270,10 +273,14 @@ function settingsOf({
   return given
 }
 
+function changeOf(options: Options): QueueChangeOptions {
+  return { ...whereOf(options), force: options.force }
+}
+
 async function create(terminal: Terminal, topic: string, options: Options): Promise<void> {
   if (options.static) return putStatic(terminal, topic, options)
   await withAdmin(terminal, options, async admin => {
-    await admin.topics.create(topic, settingsOf(options), whereOf(options))
+    await admin.topics.create(topic, settingsOf(options), changeOf(options))
     await warnOfUnreadQueues(terminal, admin, topic, options)
   })
   terminal.printError(`topic ${topic} was created`)
@@ -296,7 +303,7 @@ async function putStatic(terminal: Terminal, topic: string, options: Options): P
   const { readQueues, writeQueues, perm, order, type, retention, liteExpiration } = options
   if ((readQueues ?? writeQueues ?? perm ?? order ?? type ?? retention ?? liteExpiration) !== undefined)
     throw new Error('a static topic accepts only --queues')
-  await withAdmin(terminal, options, admin => admin.topics.putStatic(topic, queues, whereOf(options)))
+  await withAdmin(terminal, options, admin => admin.topics.putStatic(topic, queues, changeOf(options)))
   terminal.printError(`topic ${topic} has ${queues} queues`)
 }
 
@@ -308,12 +315,12 @@ async function update(terminal: Terminal, topic: string, options: Options): Prom
   const { retentionMs } = changes
   if (retentionMs !== undefined) {
     return withAdmin(terminal, options, async admin => {
-      await changeRetention(terminal, admin, topic, { ...changes, retentionMs }, whereOf(options), options)
+      await changeRetention(terminal, admin, topic, { ...changes, retentionMs }, changeOf(options), options)
       await warnOfUnreadQueues(terminal, admin, topic, options)
     })
   }
   await withAdmin(terminal, options, async admin => {
-    await admin.topics.update(topic, changes, whereOf(options))
+    await admin.topics.update(topic, changes, changeOf(options))
     await warnOfUnreadQueues(terminal, admin, topic, options)
   })
   terminal.printError(`topic ${topic} was changed`)

@@ -36,7 +36,8 @@ export function Replay(properties: {
     setStatus('')
     setError(undefined)
     try {
-      await post(address('/api/dead-letters/replay', { ...selection, group, onlyGroup }), { signal, onProgress })
+      const reach = onlyGroup ? {} : { onlyGroup }
+      await post(address('/api/dead-letters/replay', { ...selection, group, ...reach }), { signal, onProgress })
     } catch (cause) {
       setError(signal.aborted ? 'The replay was stopped.' : (cause as Error).message)
     }
