@@ -38,7 +38,7 @@ describe('a replay', () => {
     await until('both are registered', async () => (await admin.brokers.list()).length === 2)
     await admin.apply({ topics: { Orders: { queues: 1 } } })
     const queues = await producer.fetchPublishMessageQueues('Orders')
-    await using __ = await TestConsumer.start(first, { topic: 'Orders', consumerGroup: 'g', listener: fail })
+    await using failing = await TestConsumer.start(first, { topic: 'Orders', consumerGroup: 'g', listener: fail })
     const untilDead = (count: number) =>
       until(`${count} are dead`, async () => (await admin.messages.countDeadLetters('g', { all: true })) >= count)
     for (const queue of queues) for (let n = 0; n < 30; n++) await producer.send({ topic: 'Orders', body: 'x' }, queue)
@@ -46,6 +46,7 @@ describe('a replay', () => {
     // A `filter` with `onSent` sends them one by one, so the first copies fail before the second master has its turn.
     assert.equal(await admin.messages.replay('g', { onlyGroup: false, filter: () => true, onSent() {} }), 60)
     await untilDead(120)
+    assert.equal(failing.received.length, 0)
   })
 
   it('gives a job its attempts anew although the user may not inspect the group', async () => {
