@@ -83,7 +83,10 @@ export abstract class RocketMQError extends Error {
   readonly retryable: boolean = false
   /** Java's `ClientErrorCode` for this failure, where Java has one. */
   readonly clientErrorCode: ClientErrorCode | undefined
-  /** Set if the cause is a topic, group, user, policy or schedule that exists already, or does not exist. Absent otherwise. */
+  /**
+   * Set if the cause is a topic, group, user, policy, schedule or job that exists already, or does not exist. Absent
+   * otherwise.
+   */
   declare readonly reason?: ErrorReason
   /**
    * On the error of a send: true if a broker may have stored the message all the same, so that sending it again can

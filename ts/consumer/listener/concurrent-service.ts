@@ -35,8 +35,10 @@ export interface ConsumeServiceOptions extends ListenerServiceOptions<ConsumeCon
   readonly timeoutDelayLevel?: number | undefined
   /** Whether the broker chooses among a topic's queues, for example by priority. Its order is then kept. */
   readonly brokerChoosesQueues?: boolean
-  /** Asks the broker to deliver a message again later; undefined when failed messages are dropped (broadcasting). */
-  readonly sendMessageBack: ((message: MessageExt, delayLevel: number, error: Error) => Promise<void>) | undefined
+  /** Asks the broker to deliver a message again later. Without it, messages are retried in this process (broadcasting). */
+  readonly sendMessageBack?: ((message: MessageExt, delayLevel: number, error: Error) => Promise<void>) | undefined
+  /** The milliseconds before a retry in this process; undefined if the message has no attempt left. */
+  readonly localDelayMs?: (message: MessageExt, delayLevel: number) => number | undefined
 }
 
 /**
@@ -178,14 +180,22 @@ export class ConsumeConcurrentlyService
     this.#options.report(error, 'aborting a listener call', failedMessage(worker.messages))
   }
 
+  /** The message stays unfinished meanwhile, so the stored offset does not pass it. */
+  #retryHere(message: MessageExt, queue: HeldMessages, delayLevel: number): void {
+    const delayMs = this.#options.localDelayMs?.(message, delayLevel)
+    if (delayMs === undefined) {
+      const text = `broadcasting has no dead letters: ${message.toString()} has no attempt left, and is dropped`
+      this.#options.report(new NotSupportedError(text), 'consuming')
+      return this.finish(queue, [message])
+    }
+    message.countRedelivery()
+    this.after(delayMs, () => this.take([message], queue))
+  }
+
   async #fail(messages: readonly MessageExt[], queue: HeldMessages, delayLevel: number, cause: Error): Promise<void> {
     const { sendMessageBack, report } = this.#options
     queue.stats.failed += messages.length
-    if (sendMessageBack === undefined) {
-      const text = `broadcasting has no redelivery: ${messages.length} messages that failed are dropped`
-      report(new NotSupportedError(text), 'consuming')
-      return this.finish(queue, messages)
-    }
+    if (sendMessageBack === undefined) return messages.forEach(message => this.#retryHere(message, queue, delayLevel))
     const [kept, gone]: [MessageExt[], MessageExt[]] = [[], []]
     this.inFlight.began(queue)
     await Promise.all(

@@ -1,6 +1,8 @@
 import { queueWithNamespace } from '../../client/namespace.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { withRunningJobs } from '../../message/running-jobs.js'
 import { inOwnContext } from '../../own-context.js'
+import { hasAttempt, retriesUsed } from '../config/attempts.js'
 import type { PushConsumerConfig } from '../config/options.js'
 import { failureOf } from '../config/record-failure.js'
 import { backoffOf } from '../config/retry.js'
@@ -11,7 +13,7 @@ import type { CallGate } from './call-gate.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
-import { retryDelays } from './delay-levels.js'
+import { defaultDelayMs, retryDelays } from './delay-levels.js'
 import { watchEnabled } from './enabled-watch.js'
 import type { SerialServiceOptions } from './serial-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
@@ -23,6 +25,9 @@ import type { RequestCalls } from './request-calls.js'
 import { EventsAndRequests, RequestService } from './request-calls.js'
 import type { ListenerStatuses } from './results.js'
 import { CONCURRENT_STATUSES, ORDERLY_STATUSES, statusReader } from './results.js'
+
+/** The longest default wait before a broadcasting member retries a message, which holds back its queue's offset. */
+const MAX_LOCAL_DELAY_MS = 30_000
 
 /** A listener, and how it is called. */
 export interface CallSetup {
@@ -62,7 +67,9 @@ export function concurrentOptions(member: GroupMember, setup: ListenerSetup): Co
     ...serviceOptions(member, setup, CONCURRENT_STATUSES),
     values: member.deserializing,
     timeoutDelayLevel: config.retry.backoff === undefined ? undefined : 0,
-    sendMessageBack: member.clustering ? sendingBack(member, config) : undefined
+    ...(member.clustering
+      ? { sendMessageBack: sendingBack(member, config) }
+      : { localDelayMs: localDelays(member, config) })
   }
 }
 
@@ -105,6 +112,20 @@ function sendingBack(
   }
 }
 
+/** A broadcasting member has no dead letters, so like an orderly one it gives a message up only at a limit that is set. */
+function localDelays(
+  { report }: GroupMember,
+  config: PushConsumerConfig
+): (message: MessageExt, delayLevel: number) => number | undefined {
+  const { maxReconsumeTimes, retry, suspendCurrentQueueTimeMillis } = config
+  return (message, delayLevel) => {
+    if (delayLevel < 0 || (maxReconsumeTimes >= 0 && !hasAttempt(message, maxReconsumeTimes, 'next'))) return undefined
+    if (delayLevel > 0) return defaultDelayMs(delayLevel)
+    const growingMs = suspendCurrentQueueTimeMillis * 2 ** retriesUsed(message)
+    return backoffOf(retry, message, report) ?? Math.min(growingMs, MAX_LOCAL_DELAY_MS)
+  }
+}
+
 function serviceOptions(
   member: GroupMember,
   { listeners, ordering, batchMaxSize, config, hooks, gate }: CallSetup,
@@ -117,7 +138,7 @@ function serviceOptions(
   const { namespaceV2 } = instance.config
   const consumer = { clientId: instance.clientId, consumerGroup, namespace, namespaceV2, timeoutMs, hooks, statusOf }
   return {
-    listener: inOwnContext(observed(listeners.dispatch, statuses, consumer)),
+    listener: inOwnContext(observed(withRunningJobs(listeners.dispatch), statuses, consumer)),
     statusOf,
     concurrency: config.consumeThreadMax,
     batchMaxSize,

@@ -8,6 +8,7 @@ import { InvalidArgumentError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { runningJobsWith } from '../../message/running-jobs.js'
 import { mayCombine } from '../batch/auto-batch.js'
 import type { CommunicationMode } from '../hooks.js'
 import { NO_ARGUMENTS, type SendArguments } from './arguments.js'
@@ -20,6 +21,7 @@ import type { SendEvent, SendOutcome } from './event.js'
 import { isTraced, newSendEvent, traceSend } from './event.js'
 import { JobFields, hasJobFields } from './job-fields.js'
 import { SendObserver } from './observer.js'
+import { checkSuccessor, checkingSuccessor } from './successors.js'
 
 type Plan = { -readonly [Field in keyof SendPlan]: SendPlan[Field] }
 
@@ -99,7 +101,7 @@ export class Sending<Body> {
   }
 
   #sendOne(given: Sendable<Body>, args: SendArguments, mode: SendMode, event: SendEvent | undefined): SendOutcome {
-    const { config, hooks, sender } = this.context
+    const { config, hooks } = this.context
     const isBodyBorrowed =
       args.isBodyBorrowed ??
       (isSerialized(given, config.serializer) && args.selector === undefined && !this.#mayKeepMessages)
@@ -129,13 +131,13 @@ export class Sending<Body> {
     }
     const isFollowed = hooks.any || (event ?? this.context.tracer) !== undefined
     if (args === NO_ARGUMENTS && !isFollowed && keepsPriority === undefined) {
-      return sender.send(content, isBodyBorrowed ? BORROWING_PLAN : NO_PLAN, mode)
+      return this.#submit(content, isBodyBorrowed ? BORROWING_PLAN : NO_PLAN, mode, undefined)
     }
     const plan = this.#plan(message, content, args, mode, event)
     plan.choose = chooser(args, message, topic)
     plan.keepsPriority = keepsPriority
     plan.isBodyBorrowed = isBodyBorrowed
-    return sender.send(content, plan, mode, args.callback)
+    return this.#submit(content, plan, mode, args.callback)
   }
 
   #sendList(
@@ -144,7 +146,7 @@ export class Sending<Body> {
     mode: SendMode,
     event: SendEvent | undefined
   ): SendOutcome {
-    const { config, sender } = this.context
+    const { config } = this.context
     const choose = batchChooser(args, given)
     let messages: readonly Message[] = checkedMessages(given, config)
     this.jobFields.checkStartTimes(messages)
@@ -158,7 +160,15 @@ export class Sending<Body> {
     const plan = this.#plan(batchAsOne(given, content), content, args, mode, event)
     plan.choose = choose
     plan.keepsPriority = keepsPriority
-    return sender.send(content, plan, mode, args.callback)
+    return this.#submit(content, plan, mode, args.callback)
+  }
+
+  #submit(content: SendContent, plan: SendPlan, mode: SendMode, callback: SendArguments['callback']): SendOutcome {
+    const { sender } = this.context
+    const jobs = content.deduplicationIds && runningJobsWith(content.deduplicationIds)
+    if (jobs === undefined || jobs.length === 0) return sender.send(content, plan, mode, callback)
+    const sent = sender.send(content, plan, mode, callback && checkingSuccessor(jobs, callback))
+    return sent?.then(checkSuccessor.bind(undefined, jobs))
   }
 
   #queueOf(args: SendArguments, topic: string): MessageQueue | undefined {

@@ -340,8 +340,12 @@ describe('a message the broker does not take back', () => {
     assert.deepEqual(commits, [1, 3])
   })
 
-  it('is dropped at once, and loudly, in broadcasting', async () => {
-    const { submit, commits, reports } = setUp({ listener: () => 'RECONSUME_LATER', sendMessageBack: undefined })
+  it('is dropped, and loudly, in broadcasting once it has no attempt left', async () => {
+    const { submit, commits, reports } = setUp({
+      listener: () => 'RECONSUME_LATER',
+      sendMessageBack: undefined,
+      localDelayMs: () => undefined
+    })
     submit([1])
     await settle()
     assert.deepEqual(commits, [2])
