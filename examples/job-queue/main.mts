@@ -36,7 +36,6 @@ await using worker = new PushConsumer({
   namesrvAddr,
   consumerGroup: 'workers',
   consumeMode: 'POP',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
   consumeThreadMax: 8,
   consumeTimeoutMs: 10_000,
   invisibleTimeMs: 5_000, // how soon the jobs of a crashed worker run again

@@ -73,6 +73,8 @@ export interface QueueLockSet {
 
 /** A group's offset in a queue. The other fields are for the member that takes it at this package's broker. */
 export interface GroupOffset {
+  /** Set by this package's broker for a declared group, whose `offset` is its start unless it has committed one. */
+  readonly isDeclared?: boolean
   readonly offset: Long | undefined
   readonly generation: number | undefined
   /** The later offsets whose messages the former owner has finished, in ascending order. */
@@ -253,7 +255,8 @@ export class BrokerApi {
     const crashes = count === undefined ? undefined : Number(count)
     const bitmap = response.extFields['finished']
     const finished = bitmap === undefined ? undefined : decodeFinished(offset.toNumber(), bitmap)
-    return { offset: isMissing ? undefined : offset, generation, finished, crashes }
+    const isDeclared = response.extFields['isDeclared'] === 'true'
+    return { offset: isMissing ? undefined : offset, generation, finished, crashes, isDeclared }
   }
 
   /** Whether the group has stored an offset. Brokers before 5.0 also return 0 for a young queue, so theirs is none. */

@@ -44,6 +44,9 @@ export interface ConsumeStatus {
 export const SLOW_CALLS_PROPERTY = 'PROP_SLOW_CALLS'
 export const LONGEST_CALL_PROPERTY = 'PROP_LONGEST_CALL_MS'
 
+/** The property of a member that divides a topic only among those that subscribe to it. */
+export const DIVIDES_BY_TOPIC_PROPERTY = 'PROP_DIVIDES_BY_TOPIC'
+
 /** The runtime state that a consumer reports (`remoting/protocol/body/ConsumerRunningInfo.java`). */
 export interface ConsumerRunningInfo {
   /** Its options as strings; the instance adds more. */
@@ -103,6 +106,7 @@ export function encodeConsumerRunningInfo(
     PROP_CONSUME_TYPE: info.consumeType,
     PROP_CONSUMEORDERLY: String(info.consumeOrderly),
     PROP_CONSUMER_START_TIMESTAMP: String(info.startTimestampMs),
+    [DIVIDES_BY_TOPIC_PROPERTY]: 'true',
     PROP_NAMESERVER_ADDR: nameServers.map(address => `${address};`).join(''),
     PROP_THREADPOOL_CORE_SIZE: String(info.threadPoolCoreSize)
   }

@@ -39,6 +39,8 @@ export interface Allocation {
   readonly queues: string
   /** The member leaves the group's retry queues to the one that the broker names. */
   readonly yieldsRetries: boolean
+  /** The member divides a topic only among those that subscribe to it, and asks each broker who reads its retry queues. */
+  readonly dividesByTopic: boolean
 }
 
 /** The heartbeat data of one consumer group. */
@@ -51,6 +53,8 @@ export interface ConsumerData {
   readonly unitMode: boolean
   /** Set by a member that shares queues with the others, and keeps a claim or a lock until it has finished with one. */
   readonly allocation?: Allocation
+  /** Set if the application stores the group's offsets. */
+  readonly keepsOffsets?: true
 }
 
 /** The fields that heartbeat V2 adds. */

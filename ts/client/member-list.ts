@@ -16,6 +16,10 @@ export interface MemberList {
   readonly digest?: string | undefined
   /** While their filters differ, this package's broker names the member that is to read the group's retry queues. */
   readonly retryReader?: string | undefined
+  /** Set if each broker names its own `retryReader`, because the members take turns where none wants all retries. */
+  readonly hasRetryTurns?: boolean
+  /** For each topic that only some members subscribe to, the client ids of the others. */
+  readonly withoutTopic?: ReadonlyMap<string, readonly string[]> | undefined
   /** Set by this package's broker if it is stopping or not the master, so that members may have moved on from it. */
   readonly mayLackMembers?: boolean
 }
@@ -35,7 +39,7 @@ export interface ListRequest {
  * @throws ProtocolError if it has neither a list nor a difference that fits `known`
  */
 export function readMemberList(address: string, response: RemotingCommand, known: MemberList | undefined): MemberList {
-  const { agreement, membersDigest, retryReader, mayLackMembers } = response.extFields
+  const { agreement, membersDigest, retryReader, hasRetryTurns, mayLackMembers } = response.extFields
   const body = (parseFastJson(response.body, 'the consumer list') ?? {}) as Record<string, unknown>
   const clientIds = body['consumerIdList'] ?? (known && changed(known.clientIds, body['joined'], body['left']))
   if (!areIds(clientIds)) {
@@ -47,8 +51,15 @@ export function readMemberList(address: string, response: RemotingCommand, known
     agreement: agreement as MemberList['agreement'],
     digest: membersDigest,
     retryReader,
+    hasRetryTurns: hasRetryTurns === 'true',
+    withoutTopic: idsByTopic(body['withoutTopic']),
     mayLackMembers: mayLackMembers === 'true'
   }
+}
+
+function idsByTopic(given: unknown): MemberList['withoutTopic'] {
+  if (typeof given !== 'object' || given === null) return undefined
+  return new Map(Object.entries(given).filter((entry): entry is [string, string[]] => areIds(entry[1])))
 }
 
 /** An id is listed once for each process that has it, so each of `left` removes only one entry. */

@@ -123,7 +123,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 
   /**
    * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members
-   * of a group must have the same subscriptions.
+   * of a group should have the same filter on a topic, and on Apache's broker the same topics.
    *
    * This form follows Java's client, and passes the messages to the listener of {@link registerMessageListener}. The
    * preferred form is `subscribe(topic, tags, handler)`, with a topic from `defineTopic()` for typed messages.

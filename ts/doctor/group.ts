@@ -199,6 +199,9 @@ function subscriptionsOf(group: string, members: readonly Member[], { defersMess
   if (defersMessages !== true) {
     return [fault(`members of group ${group} subscribe differently, so messages are lost (${who.join('; ')})`, remedy)]
   }
+  // Such brokers divide each topic among its subscribers.
+  const all = members.flatMap(({ info }) => (isError(info) ? [] : info.subscriptions))
+  if (new Set(all.map(describeSubscription)).size === new Set(all.map(({ topic }) => topic)).size) return []
   return [
     warning(
       `members of group ${group} have different filters, so some messages are delayed or become dead letters (${who.join('; ')})`,

@@ -96,12 +96,12 @@ describe('steering a cluster', () => {
   })
 
   it('sets offsets of resting groups only, where the broker would rewind running members', async () => {
+    await admin.groups.create('Resting', {}, { brokers: ['old'] })
     await fill('Running', 4, 'old')
     await using member = await TestConsumer.start(server, { topic: 'Running', consumerGroup: 'Running' })
     await member.untilReceived(4)
     const [queue] = await producer.fetchPublishMessageQueues('Running')
     await assert.rejects(admin.offsets.set('Running', queue!, 1), /stop group Running first/)
-    await admin.groups.create('Resting', {}, { brokers: ['old'] })
     await admin.offsets.set('Resting', queue!, 1)
     assert.equal((await admin.groups.lag('Resting', { topic: 'Running' })).lag.toNumber(), 3)
   })

@@ -47,36 +47,6 @@ describe('a consumer group', () => {
     await until('the first has all again', () => own(one).length === 8, { everyMs: 5 })
   })
 
-  it('says which of its members subscribe to different topics', async () => {
-    const consumerGroup = 'Divided'
-    await using producer = await startProducer(server)
-    for (const topic of ['This', 'That']) await producer.createTopic('TBW102', topic, 2)
-    const reported: string[] = []
-    const onError = (error: Error) => reported.push(error.message)
-    // A member sees the other's subscription only while that one's heartbeat is the latest, so they must not keep step.
-    await using one = await TestConsumer.start(server, {
-      topic: 'This',
-      consumerGroup,
-      onError,
-      heartbeatBrokerInterval: 700
-    })
-    await using two = await TestConsumer.start(server, {
-      topic: 'That',
-      consumerGroup,
-      onError,
-      heartbeatBrokerInterval: 1_100
-    })
-    const [oneId, twoId] = [one.consumer.clientId!, two.consumer.clientId!]
-    const says = (text: string): boolean => reported.some(message => message.includes(text))
-    await until(
-      'both say so',
-      () =>
-        says(`this one (${oneId}) subscribes to This: *, and another (${twoId}) to That: *`) &&
-        says(`this one (${twoId}) subscribes to That: *, and another (${oneId}) to This: *`),
-      { everyMs: 5 }
-    )
-  })
-
   it('gives every group its own copy', async () => {
     const topic = 'Groups'
     await using producer = await startProducer(server)

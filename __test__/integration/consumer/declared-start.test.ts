@@ -3,14 +3,15 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { MessageQueue, Producer, PushConsumerInit, Server } from '../../../ts/index.js'
 import { Admin, PushConsumer, SimpleConsumer, startServer } from '../../../ts/index.js'
-import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { numbered, startProducer } from '../../support/clients/clients.js'
 import { KINDS, untilArrived } from '../../support/clients/consumer-kinds.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import { topicWith } from '../../support/clients/pulling.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { setUp } from '../../support/servers/group-setup.js'
+import { portOf, setUp } from '../../support/servers/group-setup.js'
 import { until } from '../../support/until.js'
 
 allowInFile(OUTAGE)
@@ -67,9 +68,7 @@ describe('a declared group', { concurrency: 4 }, () => {
     assert.deepEqual(received.toSorted(), expected.toSorted())
   }
 
-  for (const [name, create] of Object.entries(KINDS).filter(
-    ([kind]) => kind !== 'broadcasting' && kind !== 'ownStore'
-  )) {
+  for (const [name, create] of Object.entries(KINDS).filter(([kind]) => kind !== 'broadcasting')) {
     for (const hasTopics of [true, false]) {
       it(`gets what was sent since then, and nothing older: ${name}, ${hasTopics ? 'with' : 'without'} topics`, async t => {
         const topic = `Declared_${name}_${hasTopics}`
@@ -137,11 +136,19 @@ describe('a declared group', { concurrency: 4 }, () => {
     await firstMemberGets('Reset', SENT, { consumeMode: 'POP' })
   })
 
-  it('has no offsets on the broker once its members broadcast', async () => {
-    await oldTopic('Everyone')
-    await admin.groups.create('Everyone', { topics: ['Everyone'] })
-    await firstMemberGets('Everyone', [], { messageModel: 'BROADCASTING' })
-    assert.deepEqual(await admin.groups.topics('Everyone'), [])
+  it('has no offsets on the broker once its members keep their own', async () => {
+    const offsetStore = { readOffset: () => undefined, persist: () => undefined }
+    for (const [topic, options] of [
+      ['Everyone', { messageModel: 'BROADCASTING' }],
+      ['OwnStore', { offsetStore }]
+    ] as const) {
+      const [queue] = await oldTopic(topic)
+      await admin.groups.create(topic, { topics: [topic] })
+      await firstMemberGets(topic, [], options)
+      const fields = { consumerGroup: topic, topic, queueId: `${queue!.queueId}`, setZeroIfNotFound: 'false' }
+      const { code } = await rawCommand(portOf(server), RequestCode.QUERY_CONSUMER_OFFSET, fields)
+      assert.equal(code, ResponseCode.QUERY_NOT_FOUND)
+    }
   })
 
   for (const isDeclared of [false, true]) {
@@ -184,10 +191,9 @@ it('a master that gets an existing group later skips nothing that it has stored 
   await using t = await setUp([])
   await t.admin.groups.create('g', { topics: ['Grown'] })
   const nameServers = [t.server.nameServerAddress]
-  await using added = await startServer({ nameServers, config: { brokerName: 'added' } })
-  await until('it has registered', async () =>
-    JSON.stringify(await t.admin.brokers.list()).includes(added.brokerAddress)
-  )
+  await using stack = new AsyncDisposableStack()
+  stack.use(await startServer({ nameServers, config: { brokerName: 'added' } }))
+  await until('it has registered', async () => (await t.admin.brokers.list()).length === 2)
   await t.admin.topics.create('Grown', {}, { brokers: ['added'] })
   await t.producer.send({ topic: 'Grown', body: 'waiting' })
   await t.admin.apply({ groups: { g: { topics: ['Grown'] } } })

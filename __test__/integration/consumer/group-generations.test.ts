@@ -1,10 +1,11 @@
 /** Commits are fenced by a generation. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Admin, MessageQueue, startCluster } from '../../../ts/index.js'
+import { Admin, MessageQueue, PushConsumer, startCluster } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, numbered, sendTexts } from '../../support/clients/clients.js'
+import { KillableRegistry } from '../../support/clients/killable.js'
 import { newPullConsumer, poll, startPullConsumer } from '../../support/clients/pulling.js'
 import { rawCommand } from '../../support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -45,6 +46,25 @@ async function withMessages(options = {}) {
   await sendTexts(setup.producer, 'T', numbered('m', 10))
   return { ...setup, ...memberAt(portOf(setup.server)) }
 }
+
+it('a member that was cut off while its topic was made again does not take its offset into the new one', async () => {
+  await using broker = await withMessages()
+  const registry = new KillableRegistry()
+  const cutOff = new PushConsumer(
+    { namesrvAddr: broker.server.nameServerAddress, consumerGroup: 'g', onError: () => undefined },
+    registry
+  )
+  cutOff.subscribe('T', '*', () => undefined)
+  await cutOff.start()
+  await registry.kill(cutOff)
+  await until('it is gone', async () => (await broker.admin.groups.members('g')) === undefined)
+  await broker.commit(10)
+  await broker.admin.topics.delete('T')
+  await broker.admin.topics.create('T', { readQueueNums: 1, writeQueueNums: 1 })
+  await sendTexts(broker.producer, 'T', numbered('new', 12))
+  await broker.commit(10)
+  assert.equal(await broker.stored(), 0)
+})
 
 describe('a generation', { concurrency: true }, () => {
   it("refuses the commits and pulls of a queue's former owner, but not those without one", async () => {

@@ -170,6 +170,13 @@ describe('receiving over HTTP', { concurrency: true }, () => {
     assert.deepEqual((await Promise.all(polls)).map(({ body }) => body).toSorted(), bodies.toSorted())
   })
 
+  it('leaves a message for a receive with other tags that takes turns with it', async () => {
+    const { here } = await scene('TwoKinds')
+    for (const tags of ['a', 'b']) assert.deepEqual(await here.receive(`tags=${tags}&waitMs=0`), [])
+    for (const tags of ['b', 'a', 'b']) await setup.producer.send({ topic: 'TwoKinds', tags, body: tags })
+    for (const tags of ['b', 'a', 'b']) assert.equal((await here.next(`tags=${tags}&max=9`)).body, tags)
+  })
+
   it('filters by tags, goes by priority, and reads the parent of lite topics', async () => {
     const { admin, producer } = setup
     const { here } = await scene('Tagged')

@@ -85,11 +85,11 @@ describe('the filter of a POP group', { concurrency: true }, () => {
 
   it('stops an older member at a message that the newest wants, for as long as that one stays', async () => {
     await using setup = await setUp(['T'])
-    await using older = await setup.join('g', 'T', 'a')
+    await using older = await setup.join('g', 'T', 'a || both')
     await using newer = await setup.join('g', 'T', 'c')
-    newer.subscribe('T', 'b')
+    newer.subscribe('T', 'b || both')
     await until('the broker has it', async () =>
-      (await setup.admin.groups.members('g'))?.subscriptions.some(({ subString }) => subString === 'b')
+      (await setup.admin.groups.members('g'))?.subscriptions.some(({ subString }) => subString === 'b || both')
     )
     await setup.producer.send(['a', 'x', 'b', 'b', 'a'].map(tags => ({ topic: 'T', tags, body: tags })))
     assert.deepEqual(textsOf(await older.receive({ maxMessages: 8 })), ['a'])

@@ -8,7 +8,7 @@ const RULES = {
   kept: 'with default settings, a known group gets all that was sent while it was away',
   prompt: 'every queue with messages is read within a bound after a member has died or lost its connections',
   planned: 'a deployment or a planned stop in which nothing fails repeats no message',
-  begun: 'a new group gets what is sent after it has subscribed, and not the history',
+  begun: 'a new group gets what is sent after it was declared or has subscribed, and only a job queue gets the history',
   intact: 'what arrives was sent, and is wanted',
   observed: 'hooks and tracing see one end for each start of a send, and what a hook adds is stored',
   aborted: 'a signal aborts only its own sends',

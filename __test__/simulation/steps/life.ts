@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { PushConsumer } from '../../../ts/index.js'
+import { type MessageExt, PushConsumer, type PushConsumerInit } from '../../../ts/index.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import type { Member } from '../clients/member.js'
 import { clientOptions } from '../clients/options.js'
@@ -12,8 +12,9 @@ import { newGroupGets, queuesAreReadPromptly } from '../oracle/convergence.js'
 import { sendsAreAccepted } from '../oracle/replicas.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
+import { hasGroup } from './groups.js'
 import { makeWhole } from './outages.js'
-import { drain, repairDisk } from './recovery.js'
+import { confirm, drain, repairDisk } from './recovery.js'
 import { purge } from './retention.js'
 import { send } from './sends.js'
 import { TOPIC, ensureTopic } from './topics.js'
@@ -21,7 +22,7 @@ import { TOPIC, ensureTopic } from './topics.js'
 const NEW_KINDS = {
   concurrent: {},
   orderly: {},
-  broadcast: { messageModel: 'BROADCASTING' },
+  broadcast: { messageModel: 'BROADCASTING', retry: { backoff: 10 } },
   pop: { consumeMode: 'POP', invisibleTimeMs: 2000 }
 } as const
 
@@ -31,7 +32,9 @@ const STILL_MS = 2_000
 const NEW_GROUP = fc.record({
   topic: TOPIC,
   kind: fc.constantFrom(...(Object.keys(NEW_KINDS) as (keyof typeof NEW_KINDS)[])),
-  next: fc.constantFrom('sends', 'subscribes', 'dies')
+  // With `waits` and `declared`, the messages are sent before the first member starts. With `shares`, the group has
+  // another member, for another topic.
+  next: fc.constantFrom('sends', 'subscribes', 'dies', 'waits', 'declared', 'shares')
 })
 
 /** Nothing but the step itself may stand in the way of a consumer. */
@@ -56,8 +59,16 @@ async function sendToEveryQueue(world: World, name: string): Promise<void> {
   await send(world, 'plain', 2 * (await ensureTopic(world, name)).queues.length, { topic: name })
 }
 
+function startForOtherTopic(world: World, options: PushConsumerInit): Promise<PushConsumer> {
+  return world.start(() => {
+    const created = new PushConsumer({ ...options, instanceName: `${options.instanceName}-other` })
+    created.subscribe('NeverCreated', '*', () => undefined)
+    return created
+  })
+}
+
 export const LIFE_STEPS = {
-  /** A group that starts at the end joins a topic whose first messages are gone. It is not part of the model. */
+  /** A new group joins a topic whose first messages are gone. It is not part of the model. */
   newGroup: step(2, NEW_GROUP, async (world, { topic: name, kind, next }) => {
     const { cluster, model, trace, wait } = world
     await calm(world)
@@ -75,7 +86,10 @@ export const LIFE_STEPS = {
       localOffsetStoreDir: join(world.directory, group),
       pullTimeDelayMillsWhenException: 100
     }
-    const note = ({ body }: { body: Buffer }): void => void got.add(idOfBody(body))
+    const note = ({ body, reconsumeTimes }: MessageExt): void => {
+      if (kind === 'broadcast' && reconsumeTimes === 0) throw new Error('the first attempt fails')
+      got.add(idOfBody(body))
+    }
     const start = (): Promise<PushConsumer> =>
       world.start(() => {
         const created = new PushConsumer(options, registry)
@@ -84,9 +98,19 @@ export const LIFE_STEPS = {
         if (next !== 'subscribes') created.subscribe(name)
         return created
       })
+    const sendAll = () => send(world, 'plain', 2 * topic.queues.length, { topic: name })
+    // A job queue needs no declaration, and no broker knows where a broadcasting member is.
+    const isEarly = (next === 'waits' || next === 'declared') && kind !== 'broadcast'
+    if (isEarly && (next === 'declared' || kind !== 'pop')) {
+      await confirm(world, `declaring group ${group}`, async () => {
+        if (!(await hasGroup(world, group)))
+          await world.admin.groups.create(group, next === 'declared' ? { topics: [name] } : {})
+      })
+    }
+    const early = isEarly ? await sendAll() : []
+    const other = next === 'shares' ? await startForOtherTopic(world, options) : undefined
     let consumer = await start()
     if (next === 'dies') await registry.kill(consumer)
-    const sendAll = () => send(world, 'plain', 2 * topic.queues.length, { topic: name })
     // The broker's clock dates a later subscription. Unlike a real one it moves in jumps, which would misdate it.
     const subscribeAndSend = async () => {
       consumer.subscribe(name)
@@ -97,8 +121,12 @@ export const LIFE_STEPS = {
     }
     const sent = await (next === 'subscribes' ? cluster.withoutFlow(subscribeAndSend) : sendAll())
     if (next === 'dies') consumer = await start()
-    await newGroupGets(world, sent, got)
-    await wait.during(`the shutdown of ${group}`, consumer.shutdown())
+    await newGroupGets(world, [...early, ...sent], got)
+    await wait.during(`the shutdown of ${group}`, Promise.all([consumer.shutdown(), other?.shutdown()]))
+    // Retention would keep later messages for it.
+    await confirm(world, `deleting group ${group}`, async () => {
+      if (await hasGroup(world, group)) await world.admin.groups.delete(group, { offsets: true })
+    })
   }),
 
   /** A member dies, perhaps in the middle of a call. It is restarted with its id, or only its peer goes on. */

@@ -155,7 +155,8 @@ export function checkAddedQueues(masters: () => TwoMasters) {
     const sent = await fill([other!], 'new')
     await using popping = new SimpleConsumer({
       namesrvAddr: optionsOf(topic).namesrvAddr,
-      consumerGroup: optionsOf(topic).consumerGroup
+      consumerGroup: optionsOf(topic).consumerGroup,
+      consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET'
     })
     popping.subscribe(topic)
     await popping.start()

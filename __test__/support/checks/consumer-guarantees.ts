@@ -5,7 +5,7 @@ import { after, before, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MessageQueue, Producer, Server } from '../../../ts/index.js'
 import { Admin, PushConsumer } from '../../../ts/index.js'
-import { NOT_FOUND, RECREATED_TOPIC, UNACKNOWLEDGED, allow } from '../background-errors.js'
+import { DIFFERENT_SUBSCRIPTIONS, NOT_FOUND, RECREATED_TOPIC, UNACKNOWLEDGED, allow } from '../background-errors.js'
 import { TemporaryDirectory } from '../owned.js'
 import { until } from '../until.js'
 import { TestConsumer, numbered, repetitive, startProducer } from '../clients/clients.js'
@@ -26,6 +26,26 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
   const lagOf = async (name: string): Promise<number> => (await admin.groups.lag(name, { topic: name })).lag.toNumber()
   const untilEndsAt = (queue: MessageQueue, end: number) =>
     until('the messages are dispatched', async () => (await admin.offsets.max(queue)).eq(end))
+
+  it('members with different topics each read all queues of their own', async () => {
+    const [topics, bodies] = [['OwnOrders', 'OwnRefunds'], numbered('m', 8)]
+    const got = new Set<string>()
+    await using stack = new AsyncDisposableStack()
+    for (const topic of topics) {
+      await topicWith(producer, topic, 4, bodies)
+      const consumer = new PushConsumer({
+        namesrvAddr: server().nameServerAddress,
+        consumerGroup: 'OwnTopics',
+        consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+        onError: allow(DIFFERENT_SUBSCRIPTIONS)
+      })
+      stack.use(consumer).subscribe(topic, '*', ({ body }) => void got.add(`${topic} ${body}`))
+      await consumer.start()
+    }
+    await until('the second has its backlog', () => got.size === 2 * bodies.length)
+    for (const topic of topics) for (const body of numbered('later', 8)) await producer.send({ topic, body })
+    await until('both have what is sent later', () => got.size === 4 * bodies.length)
+  })
 
   it('a reset reaches a paused consumer that commits by hand, stays stored, and does not end the pause', async () => {
     const [queue] = await topicWith(producer, 'PausedReset', 1, ['a', 'b'])

@@ -38,6 +38,29 @@ export function describeDeclarations(title: string, nameServer: () => string): v
       assert.deepEqual(await admin.apply(described), [])
     })
 
+    it('starts a group in its topics, and does not move it afterwards', async () => {
+      await using admin = await start()
+      await using producer = new Producer({
+        namesrvAddr: nameServer(),
+        producerGroup: 'starting',
+        sendMsgTimeout: 20_000
+      })
+      await producer.start()
+      await admin.apply({ topics: { Started: { queues: 1 } } })
+      await untilListed(admin, 'Started')
+      const send = async (): Promise<void> => {
+        const { messageQueue, queueOffset } = await producer.send({ topic: 'Started', body: 'x' })
+        await until('it is dispatched', async () => (await admin.offsets.max(messageQueue)).gt(queueOffset))
+      }
+      await send()
+      const declaration = { groups: { started: { topics: ['Started'] } } }
+      await admin.apply(declaration)
+      await send()
+      assert.deepEqual(await admin.apply(declaration), [])
+      await admin.groups.update('started', { topics: ['Started'] })
+      assert.equal((await admin.groups.lag('started')).lag.toNumber(), 1)
+    })
+
     it('changes only the settings that it names', async () => {
       await using admin = await start()
       await admin.topics.create('Kept', { readQueueNums: 2, writeQueueNums: 2, attributes: { 'message.type': 'FIFO' } })

@@ -98,6 +98,12 @@ impl Subscription {
         }
     }
 
+    /// Whether it is certain that no message is selected by both.
+    pub(crate) fn excludes(&self, other: &Self) -> bool {
+        let are_by_tags = matches!((self.filter(), other.filter()), (Some(Filter::Tags(_)), Some(Filter::Tags(_))));
+        self.data.topic != other.data.topic || (are_by_tags && self.data.tags_set.is_disjoint(&other.data.tags_set))
+    }
+
     /// Its filter; `None` matches all messages. An invalid expression also gives `None`, but no pull is served with it.
     pub fn filter(&self) -> Option<&Filter> {
         self.filter.as_ref().ok()?.as_ref()

@@ -1,4 +1,5 @@
 import { compareText } from '../../message/message-queue.js'
+import { RETRY_PREFIX } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
@@ -35,11 +36,11 @@ export interface GroupMembers {
   readonly messageModel: string
   /** Where the group starts in a queue without a committed offset. */
   readonly consumeFromWhere: string
-  /** From the most recent heartbeat of any member. */
+  /** From the most recent heartbeat of any member. This package's broker adds the topics of its other pulling members. */
   readonly subscriptions: readonly GroupSubscription[]
   /**
-   * Set while the members' filters differ, if the brokers defer the messages that only some of them want, so that none
-   * is lost.
+   * Set while the members' filters differ, or their topics could, if the brokers keep the messages that only some of
+   * them want, so that none is lost.
    */
   readonly defersMessages?: true
 }
@@ -75,14 +76,16 @@ export async function readMembers(
   if (connections.size === 0) return undefined
   const [first] = online
   const defers = online.every(response => response.flag('defersMessages'))
-  const differs = online.some(response => response.objects('memberFilters').length > 0)
+  const topics = [...subscriptions.keys()].filter(topic => !topic.startsWith(RETRY_PREFIX))
+  const mayDiffer =
+    (connections.size > 1 && topics.length > 1) || online.some(response => response.objects('memberFilters').length > 0)
   return {
     connections: [...connections.values()].sort((a, b) => compareText(a.clientId, b.clientId)),
     consumeType: first!.text('consumeType'),
     messageModel: first!.text('messageModel'),
     consumeFromWhere: first!.text('consumeFromWhere'),
     subscriptions: [...subscriptions.values()].sort((a, b) => compareText(a.topic, b.topic)),
-    ...(defers && differs && { defersMessages: true })
+    ...(defers && mayDiffer && { defersMessages: true })
   }
 }
 

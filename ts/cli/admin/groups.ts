@@ -12,6 +12,7 @@ import type { BrokerData } from '../../route/topic-route-data.js'
 import { positive, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
+import type { GroupTopicSettings } from '../../admin/groups/group-topic-settings.js'
 import { grouped } from '../../format.js'
 import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions, ReportGap } from './command.js'
@@ -39,6 +40,7 @@ interface Options extends AdminCommandOptions {
   readonly broker?: string[]
   readonly all?: true
   readonly retries?: number
+  readonly topics?: string[]
   readonly orderly?: boolean
   readonly enabled?: boolean
   /** False removes the limit. */
@@ -105,6 +107,9 @@ function settings(command: Command): Command {
       '--retries <n>',
       'retries before a message becomes a dead letter, unless the consumer sets maxReconsumeTimes',
       whole(0, 1_000_000)
+    )
+    .option('--topics <names>', 'the topics that it reads, with commas; their messages wait for it', text =>
+      text.split(',').filter(name => name !== '')
     )
     .option('--orderly', 'mark the group as ordered (POP and gRPC consumers)')
     .option('--no-orderly', 'mark the group as unordered')
@@ -276,10 +281,11 @@ function memberLines(
   ]
 }
 
-function settingsOf(options: Options): GroupSettings & GroupLimitSettings & LiteGroupSettings {
-  const { retries, orderly, enabled, maxInFlight, rateLimit, liteParent, liteMode } = options
+function settingsOf(options: Options): GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings {
+  const { retries, topics, orderly, enabled, maxInFlight, rateLimit, liteParent, liteMode } = options
   const given: Record<string, unknown> = {
     retryMaxTimes: retries,
+    topics,
     consumeMessageOrderly: orderly,
     consumeEnable: enabled,
     maxInFlight: maxInFlight === false ? null : maxInFlight,

@@ -42,7 +42,7 @@ export type MessageQueueListener = (
 
 /** Options that only a push consumer has (`client/consumer/DefaultMQPushConsumer.java`). Times are milliseconds. */
 const OWN_OPTIONS = {
-  /** The consumer group. Its members share the messages, and must have the same subscriptions. Required. */
+  /** The consumer group. Its members share the messages, and should have the same filter on a topic. Required. */
   consumerGroup: str(''),
   /**
    * `'CLUSTERING'`: each message goes to one member of the group. `'BROADCASTING'`: every member gets every message.
@@ -147,8 +147,8 @@ const OWN_OPTIONS = {
    */
   consumeTimeoutMs: custom<number | undefined, number>(undefined, int(1, 1, MAX_CONSUME_TIMEOUT * 60_000).parse),
   /**
-   * The delay before an orderly listener's failed messages are retried, in milliseconds, from 10 to 30000.
-   * `retry.backoff` and the call's context override it.
+   * The delay before an orderly listener's failed messages are retried, and before a broadcasting member's first retry,
+   * in milliseconds, from 10 to 30000. `retry.backoff` and the call's context override it.
    * @default 1000
    */
   suspendCurrentQueueTimeMillis: int(1_000, 10, 30_000),
@@ -175,7 +175,8 @@ const OWN_OPTIONS = {
   postSubscriptionWhenPull: bool(false),
   /**
    * How many times a failed message is retried before it becomes a dead letter. −1 uses the group's `retryMaxTimes` on
-   * the broker (16 unless changed), and means no limit for an orderly listener. This is Java's option; prefer `retry`.
+   * the broker (16 unless changed), and means no limit for an orderly listener or with `'BROADCASTING'`. This is Java's
+   * option; prefer `retry`.
    * @default -1
    */
   maxReconsumeTimes: int(-1, -1, 1_000_000),

@@ -12,7 +12,7 @@ import type { DeserializerOption } from '../config/deserializer.js'
  * `pullThreadNums` is not needed, and Java itself ignores `consumerPullTimeoutMillis`.
  */
 const OWN_OPTIONS = {
-  /** The consumer group. Its members share the messages, and must have the same subscriptions. Required. */
+  /** The consumer group. Its members share the messages, and should have the same filter on a topic. Required. */
   consumerGroup: PUSH_CONSUMER_OPTIONS.consumerGroup,
   /**
    * `'CLUSTERING'`: each message goes to one member of the group. `'BROADCASTING'`: every member gets every message.

@@ -27,7 +27,8 @@ import { healthOf } from './health.js'
 import type { ConsumerHooks } from './hooks.js'
 import type { HandOver } from '../queues/hand-over.js'
 import { ClaimedHandOver, LockedHandOver, noHandOver } from '../queues/hand-over.js'
-import { LocalFileOffsetStore, offsetDirectory } from '../offsets/local-file-store.js'
+import { LocalFileOffsetStore } from '../offsets/local-file-store.js'
+import { offsetDirectory } from '../offsets/offset-directory.js'
 import type { OffsetStore } from '../offsets/store.js'
 import { CustomOffsetStore } from '../offsets/custom-store.js'
 import type { MemberConfig } from '../config/options.js'
@@ -506,6 +507,7 @@ export class GroupMember {
       committedOffset: mq =>
         this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.takeForPull(mq) : -1,
       skipTo: (mq, offset) => this.assignment.skipTo(mq, offset),
+      postsSubscription: () => rebalance.memberTopics.differ,
       subscriptionRefused: (mq, error, isRepeated) => void rebalance.subscriptionRefused(mq, error, isRepeated),
       generation: mq => offsets.generations.get(mq.key),
       followBroker: (mq, generation, response) => this.followBroker(mq, generation, response),
@@ -562,6 +564,7 @@ export class GroupMember {
       consumeFromWhere,
       subscriptionDataSet: [...this.subscriptions.current.values()],
       unitMode,
+      ...(this.config.offsetStore !== undefined && { keepsOffsets: true }),
       ...(sharesQueues && { allocation: this.#rebalance.allocation })
     }
   }

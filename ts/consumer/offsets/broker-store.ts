@@ -63,6 +63,12 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return offset
   }
 
+  protected override async readIfDeclared(mq: MessageQueue): Promise<number> {
+    const how = { zeroIfNotFound: true, takes: false }
+    const found = await this.#instance.brokerApi.readOffset(await this.#addressOf(mq), this.#group, mq, REQUEST, how)
+    return found.isDeclared === true ? (found.offset?.toNumber() ?? -1) : -1
+  }
+
   override takePassedOn({ key }: MessageQueue): readonly number[] | undefined {
     const finished = this.#passedOn.get(key)
     this.#passedOn.delete(key)

@@ -6,6 +6,7 @@ import { ProtocolError, toError } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { renameFile } from '../../rename.js'
 import { parseOffsetTable } from '../../route/queue-table.js'
+import { OFFSETS_FILE, latestOffsetDirectory, markContinued, markCurrent } from './offset-directory.js'
 import type { MessageIdentity } from './store.js'
 import { OffsetStore } from './store.js'
 
@@ -23,6 +24,8 @@ export class LocalFileOffsetStore extends OffsetStore {
   /** The contents of the file. */
   readonly #stored = new Map<string, { mq: MessageQueue; offset: number }>()
   readonly #lastMessages = new Map<string, MessageIdentity | undefined>()
+  /** The directory that the offsets were read from, if that has another address, until they are stored here. */
+  #former: string | undefined
   #written = ''
   #writes: Promise<unknown> = Promise.resolve()
   #nextWrite: Promise<void> | undefined
@@ -33,13 +36,18 @@ export class LocalFileOffsetStore extends OffsetStore {
   }
 
   /**
-   * Reads the file in `directory`, or its backup when it is missing or unreadable. Without either, the consumer starts
+   * Reads the file in `directory` or in that of an earlier address, or its backup when it is missing or unreadable. Without either, the consumer starts
    * as a new one. An unreadable file is reported and kept as `.damaged`, because the next write would replace it. Java
    * refuses to start when the backup is unreadable too.
    */
   static async load(directory: string, report: ErrorReporter): Promise<LocalFileOffsetStore> {
-    const path = join(directory, 'offsets.json')
-    const store = new LocalFileOffsetStore(path, report)
+    const latest = await latestOffsetDirectory(directory).catch((error: unknown) => {
+      report(toError(error), 'looking for the offsets that a broadcasting consumer has stored under another address')
+      return directory
+    })
+    const path = join(latest, OFFSETS_FILE)
+    const store = new LocalFileOffsetStore(join(directory, OFFSETS_FILE), report)
+    if (latest !== directory) store.#former = latest
     const damaged: string[] = []
     for (const candidate of [path, `${path}.bak`]) {
       try {
@@ -126,8 +134,15 @@ export class LocalFileOffsetStore extends OffsetStore {
       if (continuity !== undefined) this.#lastMessages.set(mq.key, continuity.last)
     }
     const text = this.#text()
-    if (text === this.#written) return
     const directory = dirname(this.#path)
+    if (text !== this.#written) await this.#replaceFile(directory, text)
+    await markCurrent(directory)
+    const former = this.#former
+    this.#former = undefined
+    if (former !== undefined) await markContinued(former)
+  }
+
+  async #replaceFile(directory: string, text: string): Promise<void> {
     await mkdir(directory, { recursive: true })
     await synced(`${this.#path}.tmp`, 'w', file => file.writeFile(text))
     await renameFile(this.#path, `${this.#path}.bak`).catch((error: NodeJS.ErrnoException) => {
@@ -148,13 +163,6 @@ function parseLastMessages(text: string): [MessageQueue, MessageIdentity][] {
       throw new ProtocolError('an entry of its lastMessages is incomplete')
     return [new MessageQueue(queue.topic, queue.brokerName, queue.queueId), { offset, storeTimestamp, msgId }]
   })
-}
-
-/** The directory of a member's offsets. Windows forbids the `|` of a group name and the `:` of an IPv6 client id. */
-export function offsetDirectory(root: string, clientId: string, group: string, platform = process.platform): string {
-  const escape = (name: string): string =>
-    platform === 'win32' ? name.replaceAll(/[<>:"|?*]/g, character => `%${character.charCodeAt(0).toString(16)}`) : name
-  return join(root, escape(clientId), escape(group))
 }
 
 /** Renames an unreadable file, and returns a description of the file and the error. */

@@ -288,7 +288,8 @@ export class StartOffset {
     if (end === 0) return end
     // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the
     // first message of a young queue.
-    const stored = await Promise.all([this.#offsets.read(mq), this.#pins.readApart(mq, true)])
+    const offsets = this.#offsets
+    const stored = await Promise.all([offsets.read(mq), this.#pins.readApart(mq, true), offsets.declaredStart(mq)])
     return stored.find(offset => offset >= 0) ?? end
   }
 

@@ -61,6 +61,16 @@ export abstract class OffsetStore {
   /** Reads the stored offset of any queue; −1 if there is none. `takes` also begins a generation, where the store has them. */
   abstract read(mq: MessageQueue, takes?: boolean): Promise<number>
 
+  /** Where the group starts in a queue if it is declared, for a member that has no offset there; otherwise −1. */
+  async declaredStart(mq: MessageQueue): Promise<number> {
+    return this.pinStore === this ? -1 : this.pinStore.readIfDeclared(mq)
+  }
+
+  /** As {@link read}, but −1 unless the store knows that the group is declared. */
+  protected async readIfDeclared(_mq: MessageQueue): Promise<number> {
+    return -1
+  }
+
   /** Whether an offset of the queue is stored. */
   async has(mq: MessageQueue): Promise<boolean> {
     return (await this.read(mq)) >= 0

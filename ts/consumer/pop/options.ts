@@ -8,7 +8,7 @@ import { PUSH_CONSUMER_OPTIONS, resolveGroupOptions } from '../config/options.js
 
 /** The options that only a simple consumer has. */
 const OWN_OPTIONS = {
-  /** The consumer group. Its members share the messages, and must have the same subscriptions. Required. */
+  /** The consumer group. Its members share the messages, and should have the same filter on a topic. Required. */
   consumerGroup: PUSH_CONSUMER_OPTIONS.consumerGroup,
   /**
    * Where a new group starts: at the first message, or with `'CONSUME_FROM_LAST_OFFSET'` at its declaration, or else

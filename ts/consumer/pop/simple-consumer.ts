@@ -109,7 +109,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
 
   /**
    * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members of
-   * a group must have the same subscriptions.
+   * a group should have the same filter on a topic.
    *
    * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a
    *   message its type

@@ -24,6 +24,8 @@ interface Pull {
   /** The limit of the response as it is stored. */
   readonly maxBytes: number
   readonly generation: number | undefined
+  /** Whether the broker may lack the subscription, so that the pull has to carry it. */
+  readonly postsSubscription?: boolean
 }
 
 /** The header of a pull (`remoting/protocol/header/PullMessageRequestHeader.java`). */
@@ -31,9 +33,9 @@ export function pullFields(
   config: MemberConfig,
   mq: MessageQueue,
   subscription: SubscriptionData,
-  { offset, commitOffset, longPoll, count, maxBytes, generation }: Pull
+  { offset, commitOffset, longPoll, count, maxBytes, generation, postsSubscription = false }: Pull
 ): Record<string, ExtField> {
-  const post = config.postSubscriptionWhenPull
+  const post = config.postSubscriptionWhenPull || postsSubscription
   return {
     consumerGroup: config.consumerGroup,
     topic: mq.topic,

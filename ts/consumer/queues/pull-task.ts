@@ -74,6 +74,8 @@ export interface PullContext {
   committedOffset(mq: MessageQueue): number
   /** The pull was empty, and no message below `offset` will be delivered. */
   skipTo(mq: MessageQueue, offset: number): void
+  /** Whether the heartbeats of other members may take this one's topics from the broker. */
+  postsSubscription(): boolean
   /** The broker does not know the subscription. */
   subscriptionRefused(mq: MessageQueue, error: Error, isRepeated: boolean): void
   /** The generation under which a queue is read, if its broker has them. */
@@ -231,6 +233,7 @@ export class PullTask implements QueueReader {
       ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset), generation)
       : pullFields(config, mq, subscription, {
           offset: this.#nextOffset,
+          postsSubscription: this.#context.postsSubscription(),
           commitOffset: slave ? -1 : this.#context.committedOffset(mq),
           longPoll,
           count: needsAdmission ? 1 : count,

@@ -75,6 +75,25 @@ export class Members {
     })
   }
 
+  /**
+   * By broker name, the member that is to read its retry queues; undefined leaves that to the strategy. A master that
+   * does not respond soon is taken to agree with `list`, because its queues cannot be read anyway.
+   */
+  async retryReaders(retryTopic: string, list: MemberList): Promise<(brokerName: string) => string | undefined> {
+    const { routes } = this.#instance
+    const names = routes.get(retryTopic)?.brokerDatas.map(({ brokerName }) => brokerName) ?? []
+    const readers = new Map<string, string | undefined>()
+    const ask = async (name: string): Promise<void> => {
+      const address = routes.masterAddress(name)
+      if (address === undefined) return
+      const own = await this.#request(address)
+      if (own.hasRetryTurns === true) readers.set(name, own.retryReader)
+    }
+    if (list.hasRetryTurns === true && names.length > 1)
+      await endsWithin(PATIENCE_MS, Promise.allSettled(names.map(ask)))
+    return name => (readers.has(name) ? readers.get(name) : list.retryReader)
+  }
+
   /** The connection to a broker has closed. */
   disconnected(address: string): void {
     this.#returning.distrustList(address)
@@ -175,7 +194,7 @@ export class Members {
     // The broker has compared only the members that it lists.
     if (clientIds.length === listed.length) this.#agreement = response.agreement
     const agreement = response.agreement && (this.#agreement ?? response.agreement)
-    const list = { clientIds, agreement, retryReader: response.retryReader }
+    const list = { ...response, clientIds, agreement }
     const ids = [...new Set(clientIds)].join()
     const hasChanged = ids !== this.#lastIds
     this.#lastIds = ids

@@ -17,6 +17,7 @@ import type { Thresholds } from '../queues/pull-size.js'
 import { CommonView } from './common-view.js'
 import type { KnownQueues } from './known-queues.js'
 import { areSame } from './known-queues.js'
+import { MemberTopics } from './member-topics.js'
 import type { ListFor } from './members.js'
 import { Members, NO_LIST } from './members.js'
 import type { ShareOf } from './shares.js'
@@ -34,6 +35,7 @@ export class Rebalance {
   readonly thresholds: Thresholds
   readonly memoryLimit: MemoryLimit
   readonly view: CommonView
+  readonly memberTopics: MemberTopics
   /** Why the last round could not compute this member's share of a topic. */
   error: Error | undefined
   /** By the latest list of members. */
@@ -77,11 +79,13 @@ export class Rebalance {
     this.#members = new Members(instance, config.consumerGroup, report, (address, list, hasChanged) =>
       this.#listed(address, list, hasChanged)
     )
+    this.memberTopics = new MemberTopics(instance, config.consumerGroup, () => subscriptions.current.keys())
     this.#subscriptionWatch = new SubscriptionWatch(
       instance,
       config.consumerGroup,
       () => subscriptions.possible,
-      report
+      report,
+      () => this.memberTopics.suspect()
     )
     this.thresholds = {
       messages: config.pullThresholdForQueue,
@@ -186,16 +190,29 @@ export class Rebalance {
       return true
     }
     const list = await listFor(topic)
-    if (list.clientIds.length === 0) return false
-    const reader = topic === retryTopicOf(this.#config.consumerGroup) ? list.retryReader : undefined
-    const share = shareOf(this.#queues.of(topic)?.divided ?? [], reader === undefined ? list.clientIds : [reader])
-    this.others = othersIn(list, this.#instance.clientId)
+    const { clientId } = this.#instance
+    const without = new Set(
+      list.agreement === undefined ? this.memberTopics.without(topic) : list.withoutTopic?.get(topic)
+    )
+    // The broker may not have this member's latest heartbeat yet.
+    if (list.clientIds.length === 0 || without.has(clientId)) return false
+    const isRetryTopic = topic === retryTopicOf(this.#config.consumerGroup)
+    const readerAt = isRetryTopic ? await this.#members.retryReaders(topic, list) : () => undefined
+    const queues = this.#queues.of(topic)?.divided ?? []
+    const subscribers = list.clientIds.filter(id => !without.has(id))
+    const byStrategy = new Set(shareOf(queues, subscribers))
+    const share = queues.filter(mq => {
+      const reader = readerAt(mq.brokerName)
+      return reader === undefined ? byStrategy.has(mq) : reader === clientId
+    })
+    this.others = othersIn(list, clientId)
     this.#assign(topic, share, this.others)
     return true
   }
 
   #listed(address: string, list: MemberList, hasChanged: boolean): void {
     if (hasChanged) this.#assignment.membersChanged(list.clientIds)
+    if (list.agreement === undefined) this.memberTopics.listed(address, list.clientIds, hasChanged)
     this.#subscriptionWatch.check(address, list.clientIds)
     if (this.view.listed(address, list, hasChanged)) this.#hasRenewed = true
   }

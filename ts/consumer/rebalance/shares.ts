@@ -32,7 +32,8 @@ export class Shares {
     // Another strategy may have a reason for where it puts the retry queues.
     const yieldsRetries = this.spansTopics || strategy === allocateMessageQueueAveragely.name
     const keys = queuesOfAllTopics.map(({ key }) => key)
-    return { strategy, yieldsRetries, queues: createHash('sha256').update(keys.sort().join()).digest('base64') }
+    const queues = createHash('sha256').update(keys.sort().join()).digest('base64')
+    return { strategy, yieldsRetries, dividesByTopic: true, queues }
   }
 
   /** By the member's own strategy, and for each topic by itself. */

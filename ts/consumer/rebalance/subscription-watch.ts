@@ -6,6 +6,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, firstOf } from '../../errors.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { timers } from '../../timers.js'
+import { withoutRetries } from './member-topics.js'
 
 /**
  * The delay before rechecking after a membership change. By then all members have sent another heartbeat, and a
@@ -30,10 +31,10 @@ const MAX_NAMES = 5
 type Subscriptions = ReadonlyMap<string, SubscriptionData>
 
 /**
- * Detects inconsistent subscriptions in a group. Every member is assigned queues of every topic, whether or not it
- * subscribes to it, and a broker uses the latest heartbeat of any member (`broker/client/ConsumerGroupInfo.java`
- * `#updateSubscription`). So each member gets only part of its messages, and pulls are refused intermittently.
- * Our broker loses nothing if only the filters differ, so that is reported only when it lasts.
+ * Detects inconsistent subscriptions in a group. Apache's broker uses the latest heartbeat of any member
+ * (`broker/client/ConsumerGroupInfo.java#updateSubscription`). So each member gets only part of its messages, and pulls
+ * are refused intermittently.
+ * Our broker loses nothing, so there different topics are not reported, and different filters only when they last.
  *
  * A new member and the {@link WATCHERS} check right after a change. If the new one differs from them, the broker's
  * subscriptions differ from at least one side, whoever has sent the latest heartbeat.
@@ -43,6 +44,7 @@ export class SubscriptionWatch {
   readonly #group: string
   readonly #own: () => readonly Subscriptions[]
   readonly #report: ErrorReporter
+  readonly #onOtherTopics: () => void
   #others: readonly string[] = []
   #changedMs = 0
   #isNew = true
@@ -53,8 +55,18 @@ export class SubscriptionWatch {
   /** Set while the filters differ without a loss. */
   #lasting: NodeJS.Timeout | undefined
 
-  /** @param own this member's current subscriptions, and those that brokers may still have */
-  constructor(instance: ClientInstance, group: string, own: () => readonly Subscriptions[], report: ErrorReporter) {
+  /**
+   * @param own this member's current subscriptions, and those that brokers may still have
+   * @param onOtherTopics called whenever a broker has other topics than this member
+   */
+  constructor(
+    instance: ClientInstance,
+    group: string,
+    own: () => readonly Subscriptions[],
+    report: ErrorReporter,
+    onOtherTopics: () => void
+  ) {
+    this.#onOtherTopics = onOtherTopics
     this.#instance = instance
     this.#group = group
     this.#own = own
@@ -125,15 +137,20 @@ export class SubscriptionWatch {
     const theirs = textOf(this.#ofOthers(group), group.messageModel)
     const others = firstOf(this.#others, MAX_NAMES)
     const summary = `${others} ${theirs} ${owns[0]}`
-    if (owns.includes(theirs) || summary === this.#reported) return
+    if (owns.includes(theirs)) return
+    const topics = withoutRetries(group.subscriptions.map(({ topic }) => topic)).join()
+    const hasOtherTopics = topics !== withoutRetries(this.#own()[0]!.keys()).join()
+    if (hasOtherTopics) this.#onOtherTopics()
+    if (summary === this.#reported) return
     const who = this.#others.length === 1 ? others : `one of ${others}`
     const difference = `this one (${this.#instance.clientId}) subscribes to ${owns[0]}, and another (${who}) to ${theirs}`
     const remedy = 'subscribe to the same topics and tags in all of them, or move those that differ to another group'
     if (!group.defersMessages || !(await this.#othersDefer(address))) {
       this.#reported = summary
-      this.#tell(
-        `must have the same subscriptions, but ${difference}; each gets only a part of its messages: ${remedy}`
-      )
+      const effect = hasOtherTopics
+        ? 'a retry may reach a member that lacks its topic, and other clients leave queues unread'
+        : 'each gets only a part of its messages'
+      this.#tell(`must have the same subscriptions, but ${difference}; ${effect}: ${remedy}`)
     } else if (hasLasted) {
       this.#tell(
         `have had different filters for ${LASTING_MINUTES} minutes: ${difference}; messages that only some of them ` +
@@ -145,10 +162,12 @@ export class SubscriptionWatch {
   }
 
   /** The latest heartbeat may be this member's, so a filter that is known to be another's takes precedence. */
-  #ofOthers({ subscriptions, memberFilters }: GroupSubscriptions): TopicFilter[] {
+  #ofOthers({ subscriptions, memberFilters, defersMessages }: GroupSubscriptions): TopicFilter[] {
+    // Such a broker also divides each topic among its subscribers, so the topics of the others do not matter.
+    const matters = ({ topic }: TopicFilter): boolean => !defersMessages || this.#own()[0]!.has(topic)
     const owns = new Set(this.#own().flatMap(own => [...own.values()].map(each => textOf([each]))))
     const foreign = memberFilters.filter(each => !owns.has(textOf([each])))
-    return subscriptions.map(latest => foreign.find(({ topic }) => topic === latest.topic) ?? latest)
+    return subscriptions.filter(matters).map(latest => foreign.find(({ topic }) => topic === latest.topic) ?? latest)
   }
 
   /** Whether the other brokers of the topics defer messages too, as far as they respond. */

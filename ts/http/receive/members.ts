@@ -216,14 +216,12 @@ export class Members {
 
   #add(key: string, place: Place, tags: string): Member {
     const idle = [...this.#known].filter(([, member]) => member.polls === 0)
-    // A member with an earlier filter would compete with the new one.
-    const outdated = idle.filter(([, { place: its }]) => its.topic === place.topic && its.group === place.group)
-    const isFull = this.#known.size - outdated.length >= MAX_MEMBERS
+    const isFull = this.#known.size >= MAX_MEMBERS
     if (isFull && idle.length === 0) {
       throw new Problem('busy', `a user may poll ${MAX_MEMBERS} combinations of topic, group and tags at a time`)
     }
     const member = new Member(this.#caller, place, tags)
-    for (const [its] of isFull ? idle.slice(0, 1) : outdated) this.#drop(its)
+    if (isFull) this.#drop(idle[0]![0])
     this.#known.set(key, member)
     return member
   }

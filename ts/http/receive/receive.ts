@@ -31,7 +31,9 @@ const PARAMETERS = {
     1_000,
     MAX_INVISIBLE_TIME_MS
   ),
-  tags: text('Only these tags, as in `paid || cancelled`. The group skips the other messages for good.')
+  tags: text(
+    'Only these tags, as in `paid || cancelled`. The group skips for good what none of its recent receives selects.'
+  )
 }
 
 const DELIVERY_SCHEMA = {

@@ -14,7 +14,11 @@ use super::channel::{ClientChannel, ClientChannelInfo};
 use super::filters::Filters;
 use super::member_lists::{Listed, MemberLists};
 use crate::deletion::Deletion;
+use crate::names::RETRY_GROUP_TOPIC_PREFIX;
 use crate::subscription::{Filter, Subscription};
+
+/// A member keeps the retry queues for this long at least, or it could lose them before it has handled a message.
+const RETRY_TURN_MS: i64 = 3_000;
 
 /// One connected group.
 #[derive(Debug)]
@@ -38,6 +42,10 @@ struct ConsumerGroupInfo {
     rebalancing: HashSet<u64>,
     /// By connection, for the members that announce one.
     allocations: HashMap<u64, Allocation>,
+    /// The connections of the members that [divide by topic](Allocation::divides_by_topic).
+    by_topic: HashSet<u64>,
+    /// Where no member wants all retries: the filter whose members read them now, and since when.
+    retry_turn: Option<(Arc<Subscription>, i64)>,
     lists: Mutex<MemberLists>,
     /// The connections of the members that want one notification for each list, and whether they have got it.
     notified_once: Mutex<HashMap<u64, bool>>,
@@ -84,7 +92,7 @@ impl ConsumerGroupInfo {
             member_filters: self.filters.contested().map(|each| each.data.clone()).collect(),
             defers_messages: self.can_defer()
                 && !self.has_skipped.load(Ordering::Relaxed)
-                && self.filters.have_same_topics(self.channels.len())
+                && (self.divides_by_topic() || self.filters.have_same_topics(self.channels.len()))
                 && self.members().all(|member| member.language == language_code::NODE_JS),
         }
     }
@@ -92,6 +100,29 @@ impl ConsumerGroupInfo {
     /// Whether the members share the queues, and all of them pull.
     fn can_defer(&self) -> bool {
         self.is_clustering() && self.popping.is_empty()
+    }
+
+    fn divides_by_topic(&self) -> bool {
+        self.by_topic.len() == self.channels.len()
+    }
+
+    /// Whether the group has the topics of all its members. Otherwise it has those of the latest heartbeat, as on
+    /// Apache's broker, by which members find out that they differ.
+    fn allows_different_topics(&self) -> bool {
+        self.divides_by_topic() || !self.is_clustering()
+    }
+
+    /// For each topic that only some members subscribe to, the client ids of the others.
+    fn without_topic(&self) -> BTreeMap<String, Vec<String>> {
+        if !self.divides_by_topic() || self.filters.have_same_topics(self.channels.len()) {
+            return BTreeMap::new();
+        }
+        let lacking = |topic: &String| {
+            let others =
+                self.members().filter(|client| self.filters.of_member(client.connection.id(), topic).is_none());
+            (topic.clone(), others.map(|client| client.client_id.clone()).collect::<Vec<_>>())
+        };
+        self.filters.topics().map(lacking).filter(|(_, ids)| !ids.is_empty()).collect()
     }
 
     fn yields_retries(&self, connection: u64) -> bool {
@@ -104,7 +135,8 @@ impl ConsumerGroupInfo {
         if !self.members().all(|client| self.yields_retries(client.connection.id())) {
             return None;
         }
-        let widest = self.filters.widest_members().into_iter().filter(|id| !self.replaced.contains(id));
+        let turn = self.retry_turn.as_ref().filter(|_| self.divides_by_topic()).map(|(filter, _)| &**filter);
+        let widest = self.filters.widest_members(turn).into_iter().filter(|id| !self.replaced.contains(id));
         widest.filter_map(|id| self.channels.get(&id)).map(|client| &client.client_id).min().cloned()
     }
 
@@ -124,6 +156,7 @@ impl ConsumerGroupInfo {
     }
 
     fn remove(&mut self, group: &str, connection: u64) -> Option<Change> {
+        let allows_different_topics = self.allows_different_topics();
         let client = self.channels.remove(&connection)?;
         self.forget_id(&client);
         self.orderly.remove(&connection);
@@ -131,10 +164,14 @@ impl ConsumerGroupInfo {
         self.popping.remove(&connection);
         self.rebalancing.remove(&connection);
         self.allocations.remove(&connection);
+        self.by_topic.remove(&connection);
         self.notified_once.get_mut().remove(&connection);
         let outdated = self.filters.set(connection, &[], 0);
         // The heartbeats of the others may never have a higher version than the one that has left.
         for topic in &outdated {
+            if allows_different_topics && self.filters.current(topic).is_none() {
+                self.subscriptions.remove(topic);
+            }
             if let (Some(known), Some(current)) = (self.subscriptions.get_mut(topic), self.filters.current(topic))
                 && !self.filters.distinct(topic).any(|each| each.has_filter_of(&known.data))
             {
@@ -177,7 +214,10 @@ impl ConsumerGroupInfo {
         }
         let before = self.subscriptions.len();
         let wanted: HashSet<&str> = wanted.iter().map(|subscription| &*subscription.topic).collect();
-        self.subscriptions.retain(|topic, _| wanted.contains(&**topic));
+        let keeps_those_of_others = self.allows_different_topics();
+        self.subscriptions.retain(|topic, _| {
+            wanted.contains(&**topic) || (keeps_those_of_others && self.filters.current(topic).is_some())
+        });
         changed || self.subscriptions.len() != before
     }
 }
@@ -286,13 +326,18 @@ pub struct MemberList {
     pub agreement: Agreement,
     /// The client id of the member that is to read all retry queues, instead of the one that its strategy chooses.
     pub retry_reader: Option<String>,
+    /// Whether another broker may name another member for its own retry queues.
+    pub has_retry_turns: bool,
+    /// For each topic that only some members subscribe to, the client ids of the others. They get none of its queues.
+    pub without_topic: BTreeMap<String, Vec<String>>,
 }
 
 /// Which consumers of which group are connected.
 #[derive(Debug, Default)]
 pub struct ConsumerManager {
     groups: RwLock<HashMap<String, ConsumerGroupInfo>>,
-    /// By group, the filters that were contested before a restart and whose members have not returned, newest first.
+    /// By group, the filters whose members are expected back, newest first: those that were contested before a restart,
+    /// and those of a [service](Self::expect_service) that has stopped.
     /// Their version is about the time until which they are expected, which also makes them newer than any other.
     expected: RwLock<HashMap<String, Vec<Arc<Subscription>>>>,
 }
@@ -314,6 +359,8 @@ impl ConsumerManager {
             popping: HashSet::new(),
             rebalancing: HashSet::new(),
             allocations: HashMap::new(),
+            by_topic: HashSet::new(),
+            retry_turn: None,
             lists: Mutex::default(),
             notified_once: Mutex::default(),
             has_popped: AtomicBool::new(false),
@@ -330,16 +377,23 @@ impl ConsumerManager {
             None => info.allocations.remove(&id),
         };
         changed |= former_allocation != data.allocation;
+        if data.allocation.as_ref().is_some_and(|allocation| allocation.divides_by_topic) {
+            info.by_topic.insert(id);
+        } else {
+            info.by_topic.remove(&id);
+        }
         if data.consume_type == Some(ConsumeType::ConsumePop) {
             info.popping.insert(id);
         } else {
             info.popping.remove(&id);
         }
         if !without_sub {
-            changed |= info.update_subscriptions(&data.subscription_data_set, client.last_update_ms);
+            let topics_before = info.filters.all_of(id).count();
             outdated = info.filters.set(id, &self.with_expected_versions(data), client.last_update_ms);
+            changed |= info.update_subscriptions(&data.subscription_data_set, client.last_update_ms);
             // Another member may have to read the retries now.
             changed |= !outdated.is_empty() && info.yields_retries(id);
+            changed |= info.by_topic.contains(&id) && info.filters.all_of(id).count() != topics_before;
         }
         let rebalancing = if changed { info.take_unnotified() } else { Vec::new() };
         Change { group: data.group_name.clone(), rebalancing, outdated, replaced }
@@ -368,11 +422,55 @@ impl ConsumerManager {
             .extend(by_group.iter().map(|(group, of)| (group.clone(), of.iter().zip(0..).map(expected).collect())));
     }
 
+    /// Removes a member, and expects its filters back until `until_ms` if it was a service of its own: the group has
+    /// other filters, and none of them selects any of its messages. Any other member that leaves has been replaced.
+    fn expect_service(
+        &self,
+        group: &str,
+        info: &mut ConsumerGroupInfo,
+        connection: u64,
+        until_ms: i64,
+    ) -> Option<Change> {
+        let is_for_topic = |filter: &&Arc<Subscription>| !filter.data.topic.starts_with(RETRY_GROUP_TOPIC_PREFIX);
+        let own: Vec<_> = info.filters.all_of(connection).filter(is_for_topic).cloned().collect();
+        let change = info.remove(group, connection)?;
+        let mut expected = self.expected.write();
+        let absent = expected.get(group).into_iter().flatten();
+        let others: Vec<_> = info.filters.all().chain(absent).filter(is_for_topic).collect();
+        let is_service = !others.is_empty() && own.iter().all(|own| others.iter().all(|other| own.excludes(other)));
+        if is_service && info.is_clustering() {
+            let until = |own: &Arc<Subscription>| {
+                Arc::new(Subscription::new(SubscriptionData { sub_version: until_ms, ..own.data.clone() }))
+            };
+            expected.entry(group.to_owned()).or_default().splice(..0, own.iter().map(until));
+        }
+        Some(change)
+    }
+
+    /// Gives the retry queues to the members with this filter, which want a retry that their reader does not. Returns
+    /// the members to notify.
+    pub(crate) fn pass_retries(&self, group: &str, to: &Arc<Subscription>, now_ms: i64) -> Vec<Arc<dyn ClientChannel>> {
+        let mut groups = self.groups.write();
+        let Some(info) = groups.get_mut(group) else { return Vec::new() };
+        let is_recent = |(_, since_ms): &(_, i64)| (0..RETRY_TURN_MS).contains(&(now_ms - since_ms));
+        if info.retry_turn.as_ref().is_some_and(is_recent) || info.filters.members_having(to).is_empty() {
+            return Vec::new();
+        }
+        let reader = info.retry_reader();
+        info.retry_turn = Some((Arc::clone(to), now_ms));
+        if info.retry_reader() == reader { Vec::new() } else { info.take_unnotified() }
+    }
+
     /// Forgets the expected filters whose time has passed, and returns their groups.
     pub(crate) fn stop_expecting(&self, now_ms: i64) -> Vec<String> {
-        let is_over =
-            |_: &String, of: &mut Vec<Arc<Subscription>>| of.iter().all(|each| each.data.sub_version <= now_ms);
-        self.expected.write().extract_if(is_over).map(|(group, _)| group).collect()
+        let mut changed = Vec::new();
+        self.expected.write().retain(|group, filters| {
+            if filters.extract_if(.., |each| each.data.sub_version <= now_ms).count() > 0 {
+                changed.push(group.clone());
+            }
+            !filters.is_empty()
+        });
+        changed
     }
 
     /// Forgets the expected filters of what was deleted.
@@ -415,11 +513,12 @@ impl ConsumerManager {
         contested
     }
 
-    /// Removes a consumer that unregistered (`#unregisterConsumer`); `None` if it was no member.
-    pub(crate) fn unregister(&self, group: &str, connection: &dyn ClientChannel) -> Option<Change> {
+    /// Removes a consumer that unregistered (`#unregisterConsumer`); `None` if it was no member. See
+    /// [`expect_service`](Self::expect_service) for `until_ms`.
+    pub(crate) fn unregister(&self, group: &str, connection: &dyn ClientChannel, until_ms: i64) -> Option<Change> {
         let mut groups = self.groups.write();
         let info = groups.get_mut(group)?;
-        let change = info.remove(group, connection.id());
+        let change = self.expect_service(group, info, connection.id(), until_ms);
         if info.channels.is_empty() {
             groups.remove(group);
         }
@@ -427,10 +526,10 @@ impl ConsumerManager {
     }
 
     /// Removes all consumers registered on a connection (`#doChannelCloseEvent`).
-    pub(crate) fn disconnected(&self, connection: &dyn ClientChannel) -> Vec<Change> {
+    pub(crate) fn disconnected(&self, connection: &dyn ClientChannel, until_ms: i64) -> Vec<Change> {
         let mut changes = Vec::new();
         self.groups.write().retain(|group, info| {
-            changes.extend(info.remove(group, connection.id()));
+            changes.extend(self.expect_service(group, info, connection.id(), until_ms));
             !info.channels.is_empty()
         });
         changes
@@ -579,7 +678,9 @@ impl ConsumerManager {
             info.notified_once.lock().remove(&request.connection);
         }
         let (digest, listed) = info.lists.lock().list(ids, request.known);
-        Some(MemberList { listed, digest, agreement, retry_reader: info.retry_reader() })
+        let has_retry_turns = info.divides_by_topic() && info.filters.differ();
+        let (retry_reader, without_topic) = (info.retry_reader(), info.without_topic());
+        Some(MemberList { listed, digest, agreement, retry_reader, has_retry_turns, without_topic })
     }
 
     /// Connected groups that subscribe to the topic (`#queryTopicConsumeByWho`).

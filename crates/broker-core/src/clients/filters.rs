@@ -35,6 +35,28 @@ impl Filters {
         self.members.get(&member)?.get(topic).map(|own| &own.subscription)
     }
 
+    /// All filters of a member.
+    pub(super) fn all_of(&self, member: u64) -> impl Iterator<Item = &Arc<Subscription>> {
+        self.members.get(&member).into_iter().flat_map(ByTopic::values).map(|own| &own.subscription)
+    }
+
+    /// All filters of all members, each once.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Subscription>> {
+        self.distinct.values().flatten().map(|(subscription, _)| subscription)
+    }
+
+    /// The members that have this filter.
+    pub(super) fn members_having(&self, filter: &Subscription) -> Vec<u64> {
+        let has_it =
+            |own: &ByTopic| own.get(&filter.data.topic).is_some_and(|own| own.subscription.has_filter_of(&filter.data));
+        self.members.iter().filter(|(_, own)| has_it(own)).map(|(member, _)| *member).collect()
+    }
+
+    /// Whether the members differ in their topics or filters.
+    pub(super) fn differ(&self) -> bool {
+        self.distinct.values().any(|of| of.len() > 1) || !self.have_same_topics(self.members.len())
+    }
+
     /// The filters that the members have on a topic, each once.
     pub(super) fn distinct(&self, topic: &str) -> impl Iterator<Item = &Arc<Subscription>> {
         self.distinct.get(topic).into_iter().flatten().map(|(subscription, _)| subscription)
@@ -45,7 +67,7 @@ impl Filters {
         let is_of = |member: u64, filter: &Arc<Subscription>| {
             self.of_member(member, &filter.data.topic).is_some_and(|own| Arc::ptr_eq(own, filter))
         };
-        let valid = self.distinct.values().flatten().map(|(each, _)| each).filter(|each| each.filter.is_ok());
+        let valid = self.all().filter(|each| each.filter.is_ok());
         valid.filter(|each| members.iter().any(|member| is_of(*member, each))).cloned().collect()
     }
 
@@ -68,14 +90,18 @@ impl Filters {
         })
     }
 
-    /// While the members differ, those that want all that the others do, or else those with the current filters.
-    pub(super) fn widest_members(&self) -> Vec<u64> {
-        if self.distinct.values().all(|of| of.len() == 1) && self.have_same_topics(self.members.len()) {
+    /// While the members differ, those that want all that the others do. Without any, those that have the filter whose
+    /// `turn` it is, or else those with the current filters.
+    pub(super) fn widest_members(&self, turn: Option<&Subscription>) -> Vec<u64> {
+        if !self.differ() {
             return Vec::new();
         }
         let widest = self.members_with(|topic, own| self.distinct(topic).all(|other| own.covers(other)));
         if !widest.is_empty() {
             return widest;
+        }
+        if let Some(having) = turn.map(|filter| self.members_having(filter)).filter(|having| !having.is_empty()) {
+            return having;
         }
         self.members_with(|topic, own| self.current(topic).is_some_and(|current| own.has_filter_of(&current.data)))
     }
@@ -196,7 +222,7 @@ mod tests {
             let mut filters = Filters::default();
             filters.set(1, &tags(older, 10), 100);
             filters.set(2, &tags(newer, 20), 100);
-            filters.widest_members()
+            filters.widest_members(None)
         };
         assert!(widest("a", "a").is_empty());
         assert_eq!(widest("a", "a || b"), [2]);

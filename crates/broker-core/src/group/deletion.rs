@@ -19,6 +19,7 @@ impl Holder for Groups {
             deferred,
             gaps,
             limit_locks,
+            with_lost_members,
             // A claim or a hand-back ends with its member, and the saved filters follow those of `clients`.
             claims: _,
             returns: _,
@@ -45,6 +46,7 @@ impl Holder for Groups {
         match deletion.of {
             Deleted::Group(group) => {
                 limit_locks.forget(group);
+                with_lost_members.lock().remove(group);
                 if is_decided_here {
                     self.forget_group(group, deletion.offsets == Offsets::Deleted);
                 }
@@ -72,6 +74,7 @@ impl Groups {
             self.writer.meta.offsets.clean_group(group);
             self.gaps.forget_stored(group, |_| true);
         }
+        self.forget_deleted_topics(group);
     }
 
     /// Ends a deleted group's use of its retry topics. Returns the POP retry topics that have to be deleted with it.
@@ -138,8 +141,12 @@ impl Groups {
     /// Changes what a master replicates of the groups of a deleted topic.
     fn forget_topic(&self, topic: &str) {
         let (store, meta) = (&self.writer.store, &self.writer.meta);
-        let reading = self.clients.consumers.groups_subscribing(topic);
+        let mut reading = self.clients.consumers.groups_subscribing(topic);
         let consuming = meta.offsets.groups_of(topic);
+        let is_away = |group: &&String| self.with_lost_members.lock().contains(*group) && !reading.contains(group);
+        // Retries and dead letters are deleted with their group.
+        let away: Vec<_> = consuming.iter().filter(|_| !topic.starts_with('%')).filter(is_away).cloned().collect();
+        reading.extend(away);
         meta.offsets.clean_topic(topic, &reading);
         // A member that misses the deletion would take its offsets into a new topic of this name.
         for (group, queue) in store.queues_of(topic).iter().flat_map(|queue| reading.iter().map(move |of| (of, queue)))

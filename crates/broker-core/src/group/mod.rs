@@ -27,6 +27,7 @@ pub(crate) mod skips;
 pub(crate) mod start;
 pub(crate) mod stranded;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -67,6 +68,8 @@ pub(crate) struct Groups {
     limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
     pub(crate) returns: Returns,
+    /// The groups of which a member has lost its connection without leaving, and may return with its offsets.
+    with_lost_members: Mutex<HashSet<String>>,
     /// Wakes the service in [`stranded`], while the broker is writable.
     pub(crate) mover: Mutex<Option<Unparker>>,
 }
@@ -82,6 +85,7 @@ impl Groups {
             gaps,
             deletion_fence,
             mover: Mutex::default(),
+            with_lost_members: Mutex::default(),
             contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
             claims: Claims::default(),
             crashes: CrashCounts::default(),

@@ -62,8 +62,9 @@ impl Groups {
     pub(crate) fn declared_start(&self, group: &str, topic: &str, queue_id: i32) -> Result<Option<i64>, Refusal> {
         let store = &self.writer.store;
         let Some(Declaration { at, may_be_older }) = self.declaration_for(group, topic) else { return Ok(None) };
-        if store.max_offset(topic, queue_id).map_err(store_error)? == 0 {
-            return Ok(Some(0));
+        // Dead letters are unfinished work, whenever they were stored.
+        if names::holds_failed_messages(topic) || store.max_offset(topic, queue_id).map_err(store_error)? == 0 {
+            return store.min_offset(topic, queue_id).map(Some).map_err(store_error);
         }
         check_may_block()?;
         // The earlier messages were waiting for the group if it is older, as when a master is added to a cluster.
@@ -81,7 +82,7 @@ impl Groups {
         }
     }
 
-    /// Every message of a retry topic is unfinished work, whenever it was stored.
+    /// Members read their retries from the first one anyway.
     fn declaration_for(&self, group: &str, topic: &str) -> Option<Declaration> {
         if topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
             return None;
@@ -129,26 +130,25 @@ impl Groups {
     fn store_start(&self, group: &str, topic: &str, start: Start) -> Result<(), Refusal> {
         let (store, meta, consumers) = (&self.writer.store, &self.writer.meta, &self.clients.consumers);
         let Some(found) = meta.topics.select(topic) else { return Ok(()) };
-        if !meta.is_master() || consumers.is_broadcasting(group) || !meta.offsets.on_topic(group, topic).is_empty() {
+        if !meta.is_master() || !meta.offsets.on_topic(group, topic).is_empty() {
             return Ok(());
         }
         // A connected member may have chosen any start, and not have committed it yet.
-        let has_member = consumers.subscribes(group, topic);
-        if has_member && start != Start::First {
+        if consumers.subscribes(group, topic) && start != Start::First {
             return Ok(());
         }
         let mut offsets = Offsets::new();
         for queue_id in found.own_queues(meta, 0..found.config().read_queue_nums.min(MAX_STARTED_QUEUES)) {
             let offset = match start {
                 Start::First => store.min_offset(topic, queue_id).map_err(store_error)?,
-                Start::Declaration => self.declared_start(group, topic, queue_id)?.unwrap_or(0),
-                Start::End => store.max_offset(topic, queue_id).map_err(store_error)?,
+                Start::End if !names::holds_failed_messages(topic) => {
+                    store.max_offset(topic, queue_id).map_err(store_error)?
+                }
+                Start::End | Start::Declaration => self.declared_start(group, topic, queue_id)?.unwrap_or(0),
             };
             offsets.insert(queue_id, offset);
         }
-        if !has_member {
-            offsets.insert(UNUSED_START_QUEUE_ID, sum(&offsets));
-        }
+        offsets.insert(UNUSED_START_QUEUE_ID, sum(&offsets));
         let exist = || meta.topics.contains(topic) && meta.groups.get(group).is_some();
         meta.offsets.begin(group, topic, &offsets, exist);
         Ok(())
@@ -159,9 +159,9 @@ impl Groups {
         let (store, meta, group) = (&self.writer.store, &self.writer.meta, &*member.group_name);
         for topic in member.subscription_data_set.iter().map(|subscription| &*subscription.topic) {
             let Some(offsets) = self.take_unused_start(group, topic) else { continue };
-            // Broadcasting members keep their own offsets, so these would never move.
-            let is_broadcasting = member.message_model == Some(MessageModel::Broadcasting);
-            if is_broadcasting || member.consume_from_where == Some(ConsumeFromWhere::Timestamp) {
+            // These offsets would never move then, and would keep all later messages from expiring.
+            let keeps_offsets = member.keeps_offsets || member.message_model == Some(MessageModel::Broadcasting);
+            if keeps_offsets || member.consume_from_where == Some(ConsumeFromWhere::Timestamp) {
                 meta.offsets.clean_pair(group, topic);
             } else if member.consume_from_where == Some(ConsumeFromWhere::FirstOffset) {
                 for (queue_id, offset) in offsets.into_iter().filter(|(queue_id, _)| !is_pin(*queue_id)) {

@@ -135,6 +135,10 @@ impl Report {
         for default in migrated.differences() {
             self.differs(format!("{condition} {}, {}", default.key, default.effect), default.remedy);
         }
+        self.differs(
+            "a group that a tool creates on this broker starts at its creation. Apache's starts it with its first member",
+            "to skip what was sent in between, reset the group's offsets to the end",
+        );
     }
 
     fn security_files(&mut self, config: &BrokerConfig, fs: &Arc<dyn Fs>) {

@@ -1,6 +1,8 @@
 //! Clients: 34, 35, 46 (`broker/processor/ClientManageProcessor.java`), 38 (`ConsumerManageProcessor.java`), 41 and 42
 //! (`AdminBrokerProcessor.java`).
 
+use std::collections::BTreeMap;
+
 use rocketmq_broker_core::clients::channel::ClientChannelInfo;
 use rocketmq_broker_core::clients::member_lists::Listed;
 use rocketmq_broker_core::metrics::clients::{ListRequest, member_list};
@@ -11,6 +13,7 @@ use rocketmq_codec::body::{
 use rocketmq_codec::header::{GetConsumerListByGroupRequestHeader, HeartbeatResponseHeader};
 use rocketmq_codec::{json, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, header, json_body, succeed, succeed_empty, succeed_with_json};
+use serde::Serialize;
 
 use super::channel::RemotingChannel;
 use super::context::Call;
@@ -58,6 +61,16 @@ pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Cal
     succeed_empty(request, out)
 }
 
+/// The members of a group, or their difference from an earlier list, with our addition.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Members<'a, Ids> {
+    #[serde(flatten)]
+    listed: Ids,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    without_topic: &'a BTreeMap<String, Vec<String>>,
+}
+
 pub(super) fn get_consumer_list_by_group(Call { front, core, connection, request, out, .. }: Call<'_>) -> Handled {
     let fields: GetConsumerListByGroupRequestHeader<'_> = header(request)?;
     let asked = ListRequest {
@@ -66,14 +79,20 @@ pub(super) fn get_consumer_list_by_group(Call { front, core, connection, request
         notifies_once: request.ext.get("notifiesOnce") == Some("true"),
     };
     let list = member_list(core, &fields.consumer_group, asked)?;
+    let without_topic = &list.without_topic;
     let body = match list.listed {
-        Listed::All(consumer_id_list) => json::to_vec(&GetConsumerListByGroupResponseBody { consumer_id_list }),
-        Listed::Since(difference) => json::to_vec(&difference),
+        Listed::All(consumer_id_list) => {
+            json::to_vec(&Members { listed: GetConsumerListByGroupResponseBody { consumer_id_list }, without_topic })
+        }
+        Listed::Since(difference) => json::to_vec(&Members { listed: difference, without_topic }),
     };
     succeed(request, out, |frame| {
         frame.ext_str("agreement", list.agreement.name());
         if let Some(reader) = &list.retry_reader {
             frame.ext_str("retryReader", reader);
+        }
+        if list.has_retry_turns {
+            frame.ext_bool("hasRetryTurns", true);
         }
         // Members leave a former master one after the other, and the last one would take all queues at the next.
         if core.is_stopping() || !matches!(front.master.place(), Place::Here) {

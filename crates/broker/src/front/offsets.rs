@@ -32,6 +32,9 @@ pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -
     };
     answer(request, out, head, |frame| {
         found.iter().for_each(|offset| frame.header(&OffsetResponseHeader { offset: *offset }));
+        if ops::clients::offsets::is_declared(core, &fields.consumer_group) {
+            frame.ext_bool("isDeclared", true);
+        }
         let Some(Taken { generation, crashes, finished }) = taken else { return };
         frame.ext_i64("generation", generation);
         if let Some(finished) = finished.filter(|finished| found.as_ref().ok() == Some(&finished.offset)) {

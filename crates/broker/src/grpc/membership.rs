@@ -65,6 +65,7 @@ pub(super) fn register_client(call: &Call, client: &Arc<Client>) -> Outcome<()> 
 fn heartbeat_of(state: &ClientState) -> HeartbeatData {
     let consumer = state.group.clone().map(|group_name| ConsumerData {
         allocation: None,
+        keeps_offsets: false,
         group_name,
         consume_from_where: Some(ConsumeFromWhere::LastOffset),
         consume_type: Some(ConsumeType::ConsumePop),

@@ -79,6 +79,9 @@ pub struct ConsumerData {
     pub consume_type: Option<ConsumeType>,
     /// Group.
     pub group_name: String,
+    /// The application stores the group's offsets, so those on the broker never move. An extension.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_offsets: bool,
     /// Clustering or broadcasting.
     #[serde(deserialize_with = "known_or_null", skip_serializing_if = "Option::is_none")]
     pub message_model: Option<MessageModel>,
@@ -98,6 +101,8 @@ pub struct Allocation {
     pub queues: String,
     /// It leaves the group's retry queues to the member that the broker names.
     pub yields_retries: bool,
+    /// It divides a topic only among the members that subscribe to it, and asks each broker who reads its retry queues.
+    pub divides_by_topic: bool,
 }
 
 /// A producer group in a heartbeat, `ProducerData.java`.

@@ -64,6 +64,11 @@ pub fn query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Res
     not_found("Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
 
+/// Whether a group is declared. A member that stores its own offsets then starts where [`query`] says.
+pub fn is_declared(core: &Core, group: &str) -> bool {
+    core.meta.groups.get(group).is_some_and(|config| config.declaration.is_some())
+}
+
 /// What became of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Committed {

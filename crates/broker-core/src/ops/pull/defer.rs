@@ -144,13 +144,17 @@ fn fate_of_retry(core: &Core, pull: &PullRequest<'_>, message: &MessageRecord<'_
     if own.as_ref().is_some_and(|own| wants(own, record)) || (is_unknown && deferrals.is_none()) {
         return Fate::Deliver;
     }
-    let may_be_wanted = is_unknown || rivals.all.iter().any(|rival| wants(rival, record));
+    let wanting = rivals.all.iter().find(|rival| wants(rival, record));
+    let may_be_wanted = is_unknown || wanting.is_some();
     match (may_be_wanted, deferrals) {
         (false, None) => Fate::Deliver,
         (false, Some(_)) => Fate::DeadLetter("the members that wanted this message have left"),
         (true, Some(MAX_DEFERRALS..)) => {
             Fate::DeadLetter("no member that wanted this message owned the retry queue in time")
         }
-        (true, _) => Fate::Defer(deferrals.unwrap_or(0).max(0) + 1),
+        (true, _) => {
+            wanting.filter(|_| !is_unknown).into_iter().for_each(|rival| core.groups.pass_retries(group, rival));
+            Fate::Defer(deferrals.unwrap_or(0).max(0) + 1)
+        }
     }
 }
