@@ -14,7 +14,9 @@ const queues = (count: number) => ({ readQueueNums: count, writeQueueNums: count
 async function startHeld({ nameServerAddress: namesrvAddr }: Server, orderly?: true | 'orderingKey') {
   const [begun, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const consumer = new PushConsumer({ namesrvAddr, consumerGroup: 'ledger', persistConsumerOffsetInterval: 100 })
-  consumer.subscribe(topic, '*', () => (begun.resolve(), released.promise), orderly && { orderly })
+  const handler = (): Promise<void> => (begun.resolve(), released.promise)
+  if (orderly === undefined) consumer.subscribe(topic, '*', handler)
+  else consumer.subscribe(topic, '*', handler, { orderly })
   await consumer.start()
   return {
     begun: begun.promise,
