@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue, PushConsumer, startCluster } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { OUTAGE, allowInFile } from '../../support/background-errors.js'
+import { KILLED, OUTAGE, UNACKNOWLEDGED, allow, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, numbered, sendTexts } from '../../support/clients/clients.js'
 import { KillableRegistry } from '../../support/clients/killable.js'
 import { newPullConsumer, poll, startPullConsumer } from '../../support/clients/pulling.js'
@@ -51,7 +51,11 @@ it('a member that was cut off while its topic was made again does not take its o
   await using broker = await withMessages()
   const registry = new KillableRegistry()
   const cutOff = new PushConsumer(
-    { namesrvAddr: broker.server.nameServerAddress, consumerGroup: 'g', onError: () => undefined },
+    {
+      namesrvAddr: broker.server.nameServerAddress,
+      consumerGroup: 'g',
+      onError: allow(OUTAGE, KILLED, UNACKNOWLEDGED)
+    },
     registry
   )
   cutOff.subscribe('T', '*', () => undefined)
