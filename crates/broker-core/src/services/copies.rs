@@ -3,7 +3,7 @@
 
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, RecordParts, decode_record, properties};
-use rocketmq_store::{IndexKey, MessageStore};
+use rocketmq_store::{IndexKey, MessageStore, StoreError};
 
 use super::runner::Attempt;
 use crate::message::origin::Origin;
@@ -27,6 +27,12 @@ pub(super) enum Side {
     After,
 }
 
+/// Whether a lookup has failed because the index cannot grow. It succeeds once the disk has room, which deliveries
+/// need too.
+pub(super) fn awaits_space(error: &StoreError) -> bool {
+    matches!(error, StoreError::IndexStalled { source } if source.is_storage_full())
+}
+
 /// Whether a copy of `message` that is `wanted` was stored in `topic`, even if it has expired or was purged since.
 /// `None` if the index cannot tell.
 pub(super) fn has_copy(
@@ -43,7 +49,7 @@ pub(super) fn has_copy(
     let is_on_side = |record: &RecordParts<'_>| positions.contains(&record.physical_offset());
     let found = match store.query_where(topic, IndexKey::Unique(id), MAX_WITH_SAME_ID, times, is_on_side) {
         // A rebuild can take an hour. A duplicate does less harm than all messages waiting for that.
-        Err(error) if error.is_index_incomplete() => return Ok(None),
+        Err(error) if error.is_index_incomplete() && !awaits_space(&error) => return Ok(None),
         found => found?,
     };
     let (own, mut buffer) = (identity(message), Vec::new());

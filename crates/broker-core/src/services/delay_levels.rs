@@ -11,7 +11,7 @@ use rocketmq_codec::message::{MessageRecord, properties};
 use rocketmq_log::with_causes;
 use rocketmq_store::{MessageStore, QueueEntry, StoreError};
 
-use super::copies::{Side, has_copy};
+use super::copies::{Side, awaits_space, has_copy};
 use super::runner::Attempt;
 use crate::config::BrokerConfig;
 use crate::derived::{DerivedState, Occasion, Presence};
@@ -109,6 +109,7 @@ fn due_ms(writer: &Writer, message: &MessageRecord<'_>, tags_code: i64) -> i64 {
 }
 
 /// What the service knows about a level.
+#[derive(Clone, Copy)]
 struct Level {
     number: i32,
     /// The uptime of its next turn, so that a busy level does not make the others keep reading their first message.
@@ -119,23 +120,24 @@ struct Level {
 
 impl Level {
     /// Whether an earlier master, or an earlier run, has delivered this message to `topic`.
-    fn was_delivered(&mut self, store: &MessageStore, message: &MessageRecord<'_>, topic: &str) -> bool {
+    fn was_delivered(&mut self, store: &MessageStore, message: &MessageRecord<'_>, topic: &str) -> Attempt<bool> {
         if message.physical_offset >= self.maybe_delivered {
-            return false;
+            return Ok(false);
         }
-        let has_copy = |place| {
-            has_copy(store, message, place, |_| true).unwrap_or_else(|error| {
+        let has_copy = |place| match has_copy(store, message, place, |_| true) {
+            Err(error) if !error.downcast_ref().is_some_and(awaits_space) => {
                 tracing::warn!(topic, cause = with_causes(&*error), "a delayed message may be delivered twice");
-                None
-            })
+                Ok(None)
+            }
+            found => found,
         };
-        if has_copy((topic, Side::After)) != Some(true) {
+        if has_copy((topic, Side::After))? != Some(true) {
             // A level is delivered in order, so none of the later messages needs a lookup.
             self.maybe_delivered = 0;
-            return false;
+            return Ok(false);
         }
         // Apache's client keeps the id of a message that is sent again. The copy may be that of such a twin.
-        has_copy((TOPIC, Side::Before)) == Some(false)
+        Ok(has_copy((TOPIC, Side::Before))? == Some(false))
     }
 }
 
@@ -148,7 +150,10 @@ pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Durati
         writer.record_times.observe();
         let (now, mut outcome) = (writer.clock.uptime(), Ok(()));
         for level in levels.iter_mut().filter(|level| !is_last && level.turn <= now) {
-            outcome = outcome.and(deliver(&writer, level).map(|pause| level.turn = now + pause.min(POLL)));
+            // A batch that fails is read again, and needs the same lookups.
+            let mut next = *level;
+            let delivered = deliver(&writer, &mut next);
+            outcome = outcome.and(delivered.map(|pause| *level = Level { turn: now + pause.min(POLL), ..next }));
         }
         outcome.map(|()| levels.iter().map(|level| level.turn.saturating_sub(now)).min().unwrap_or(POLL))
     }
@@ -173,7 +178,7 @@ fn deliver(writer: &Writer, state: &mut Level) -> Attempt<Duration> {
         {
             let due_ms = due_ms(writer, &message, entry.tags_code);
             if due_ms <= now_ms {
-                if !state.was_delivered(store, &message, topic) {
+                if !state.was_delivered(store, &message, topic)? {
                     // Consumers see the level: Java removes DELAY only after it has encoded the properties.
                     delivery.deliver(InnerMessage::of(&message, topic, queue_id, message.properties.to_string()))?;
                 }
