@@ -28,7 +28,11 @@ export function takesTurns({ extFields }: RemotingCommand): boolean {
  *
  * @throws ProtocolError if one is in no lite topic
  */
-export function batchesOf(messages: readonly MessageExt[], response: RemotingCommand, shared: PopCheckpoint): Batch[] {
+export function batchesOf(
+  messages: readonly MessageExt[],
+  response: RemotingCommand,
+  shared: Omit<PopCheckpoint, 'startOffset'>
+): Batch[] {
   const { orderCountInfo = '', suspects, isLimited } = response.extFields
   const terms = { takesTurns: takesTurns(response), isLimited: isLimited === 'true' }
   // Each entry is a count of redeliveries, or ends with one.
@@ -43,7 +47,9 @@ export function batchesOf(messages: readonly MessageExt[], response: RemotingCom
     if (batches.get(liteTopic)?.messages.push(message) !== undefined) continue
     // A broker that does not mark suspects always goes by the acknowledgements.
     const isSuspect = suspects?.[at] !== '0'
-    batches.set(liteTopic, { messages: [message], checkpoint: { ...shared, liteTopic }, isSuspect, ...terms })
+    // The position tells the broker that the batch is not of an earlier lite topic with this name.
+    const checkpoint = { ...shared, liteTopic, startOffset: message.commitLogOffset.toNumber() }
+    batches.set(liteTopic, { messages: [message], checkpoint, isSuspect, ...terms })
     // Apache's broker counts a redelivery against the whole batch, but the later messages were not started.
     while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
   }

@@ -248,14 +248,7 @@ export class Link {
     // A long poll that was held looks slow, until the next quick response lifts the limit again.
     fetchLimit.record(messages.length, response.body.length, timers.now() - sentMs)
     const times = timesOf(response, brokerName)
-    const batches = batchesOf(messages, response, {
-      brokerName,
-      topic,
-      retryFlag: '0',
-      queueId: 0,
-      startOffset: 0,
-      ...times
-    })
+    const batches = batchesOf(messages, response, { brokerName, topic, retryFlag: '0', queueId: 0, ...times })
     if (!fits) {
       for (const batch of batches) this.#owner.handBack(batch)
       return true

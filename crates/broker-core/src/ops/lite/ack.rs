@@ -12,6 +12,7 @@ use crate::context::Core;
 use crate::lite::batches::{Batch, Renewal};
 use crate::lite::group::Group;
 use crate::lite::state::{Parent, State};
+use crate::lite::topic::Span;
 use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
 use crate::ops::pop::check_invisible_time;
@@ -69,15 +70,26 @@ pub(crate) fn is_in_flight(core: &Core, group: &str, parent: &str, handle: &Rece
     })
 }
 
+/// Whether a handle is of this lite topic, and not of a deleted or expired one that had the same name and offsets. A
+/// handle starts at the position of its batch in the commit log.
+fn is_of(span: Span, handle: &ReceiptHandle<'_>) -> bool {
+    (span.first_position..=span.last_position).contains(&handle.start_offset)
+}
+
 /// Where the message of a handle is in the commit log.
 pub(crate) fn position_of(
     core: &Core,
-    GroupTopic { parent, name, .. }: GroupTopic<'_>,
+    GroupTopic { group, parent, name }: GroupTopic<'_>,
     handle: &ReceiptHandle<'_>,
 ) -> Result<i64, Refusal> {
     let (lite, offset) = (&core.writer.lite, handle.queue_offset);
-    let span = lite.serve(|state| state.span(parent, name))?.unwrap_or_default();
-    lite.reader(parent, name, span).stamp(offset)?.map(|(position, _)| position).ok_or_else(|| {
+    let (span, is_in_batch) = lite.serve(|state| {
+        let batch = group_in(state, group, parent).and_then(|of| of.batches.get(name));
+        let is_in_batch = batch.is_some_and(|batch| batch.info.pop_time == handle.pop_time);
+        (state.span(parent, name).unwrap_or_default(), is_in_batch)
+    })?;
+    let stamp = lite.reader(parent, name, span).stamp(offset)?.filter(|_| is_in_batch || is_of(span, handle));
+    stamp.map(|(position, _)| position).ok_or_else(|| {
         let remark = format!("lite topic {name} of {parent} has no message at offset {offset}; it may have expired");
         Refusal::new(response_code::NO_MESSAGE, remark)
     })
@@ -100,12 +112,13 @@ pub fn ack(
         };
         let number = of_parent.group(group).number;
         let committed = of_parent.topics[&*name].start(number);
+        let is_current = is_of(of_parent.topics[&*name].span, handle) && handle.visible_at() > now_ms;
         let batches = &mut of_parent.group(group).batches;
         let acked = match batches.get(&name) {
             Some(batch) if batch.info.pop_time != handle.pop_time || offset < committed => return Ok(()),
             Some(_) => batches.change(&name, now_ms, |batch| ack_in(batch, offset)).flatten(),
             // A crash has lost the batch, or an earlier release has not logged it.
-            None if offset == committed && handle.visible_at() > now_ms => Some((offset + 1, true)),
+            None if offset == committed && is_current => Some((offset + 1, true)),
             None => return Ok(()),
         };
         let (next, is_done) = acked.ok_or_else(|| {
@@ -240,7 +253,7 @@ pub fn hand_back<'a>(
 fn restore_lost_batch(parent: &mut Parent, group: &str, name: &SmolStr, handle: &ReceiptHandle<'_>, now_ms: i64) {
     let Some((of_group, topic)) = parent.groups.get_mut(group).zip(parent.topics.get(&**name)) else { return };
     let is_next = handle.queue_offset == topic.start(of_group.number) && handle.queue_offset < topic.span.next;
-    if of_group.batches.get(name).is_none() && is_next && handle.visible_at() > now_ms {
+    if of_group.batches.get(name).is_none() && is_next && is_of(topic.span, handle) && handle.visible_at() > now_ms {
         let info = OrderInfo::new(&[handle.queue_offset], None, handle.pop_time, handle.invisible_time, now_ms);
         // The position of any of the name's messages tells its batch from the others.
         of_group.batches.insert(name, Batch::new(info, topic.span.last_position), now_ms);
