@@ -3,6 +3,7 @@
 use rocketmq_codec::Refusal;
 
 use super::in_flight::{Place, PopCheckpoint, SourceName};
+use super::replay::{Scope, has_timers, read_log};
 use super::revive_log::{CHECKPOINT_LEAD_MS, Records};
 use super::{State, uptime_ms};
 use crate::group::retries;
@@ -21,6 +22,10 @@ const MIN_TIMER_COPY_MS: i64 = 5_000;
 /// Carries one batch of checkpoints that make a replay long or block retention; false if there is none.
 pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool> {
     let (store, window) = (&writer.store, REPLAY_RECORDS + 8 * state.in_flight.len() as i64);
+    // As in `hand_over`, no checkpoint may move behind an ack that is not applied yet.
+    if !read_log(writer, &mut state.log, &mut state.in_flight, Scope::Foreign)? {
+        return Ok(true);
+    }
     for (index, start) in state.log.replay_starts(&state.in_flight).into_iter().enumerate() {
         let revive_queue = &state.log.revive_queues[index];
         let keep_from = if start == revive_queue.next {
@@ -42,7 +47,9 @@ pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool>
 
 /// Prepares the directory for whichever broker opens it next. Apache's revives each queue strictly in order, so a checkpoint that is due
 /// in an hour would hold up all later ones. It gets a copy in the timer wheel instead, and a record in the queue that only this broker reads.
-pub(super) fn hand_over(writer: &Writer, mut state: State) -> Result<(), Refusal> {
+pub(super) fn hand_over(writer: &Writer, mut state: State) -> Attempt {
+    // The timers may just have delivered an ack. A replay would open its checkpoint again if that moved behind it.
+    while !read_log(writer, &mut state.log, &mut state.in_flight, Scope::Foreign)? {}
     let ends: Vec<_> = state.log.revive_queues.iter().map(|revive_queue| revive_queue.next).collect();
     for (revive_queue, end) in ends.iter().enumerate() {
         for checkpoints in state.in_flight.before(revive_queue, *end, usize::MAX).chunks(CHUNK) {
@@ -93,11 +100,13 @@ fn carry(
     let (State { log, in_flight, .. }, config) = (state, writer.meta.config());
     let (mut records, now_ms) = (Records::new(writer), writer.clock.now_ms());
     let timer_range = MIN_TIMER_COPY_MS..config.timer_max_delay_sec.saturating_mul(1_000);
+    // The timers may be behind, and a copy that is still in the wheel needs an ack that follows it.
+    let left_wheel_ms = if has_timers(writer) { writer.stats.timers.progress.lock().delivered_ms } else { now_ms };
     for checkpoint in &mut checkpoints {
         let left_ms = checkpoint.due_ms.saturating_sub(uptime_ms(writer)).max(0);
         let invisible_time = now_ms.saturating_sub(checkpoint.pop_time).max(0).saturating_add(left_ms);
         // A copy that has left the wheel may lie before the new record, where Apache's broker would not look for it.
-        checkpoint.set_timer_copy(checkpoint.timer_copy().filter(|due_ms| due_ms - CHECKPOINT_LEAD_MS > now_ms));
+        checkpoint.set_timer_copy(checkpoint.timer_copy().filter(|due_ms| due_ms - CHECKPOINT_LEAD_MS > left_wheel_ms));
         if is_hand_over && is_hidden(checkpoint) {
             let next_offset = settled_offset(writer, &checkpoint.source.name);
             records.hidden_checkpoint(log, revive_queue, checkpoint, invisible_time, next_offset)?;
