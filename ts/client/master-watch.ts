@@ -10,7 +10,7 @@ import type { Remoting } from './remoting.js'
 const ELECTED = { idleMs: 500, urgentMs: 40 }
 const OTHER = { idleMs: 5_000, urgentMs: 500 }
 /** How long a failover is expected to take. Polls are urgent meanwhile, and routes keep the last master, so that ordering keys keep their queues. */
-const FAILOVER_MS = 3_000
+export const FAILOVER_MS = 3_000
 const POLL_TIMEOUT_MS = 1_000
 
 /** A replica group according to one name server. The epoch is 0 without an elected master, and always from Apache's. */
@@ -66,6 +66,12 @@ export class MasterWatch {
   /** Whether a controller replaces this broker's master when it fails. */
   failsOver(brokerName: string): boolean {
     return this.#groups.get(brokerName)?.elected !== undefined
+  }
+
+  /** Whether it fails over, and a name server still responds that could tell of the next master. */
+  expectsMaster(brokerName: string): boolean {
+    const views = [...(this.#groups.get(brokerName)?.views.values() ?? [])]
+    return views.length > 0 && (this.failsOver(brokerName) || views.some(view => view.expectsMaster))
   }
 
   /** The server at this address has failed a request or closed its connection. */

@@ -173,6 +173,7 @@ export class GroupMember {
       handOver: this.#handOver,
       isRunning: () => this.#running,
       hasMaster: mq => this.#hasMaster(mq),
+      expectsMaster: mq => instance.masters.expectsMaster(instance.routes.brokerNameOf(mq)),
       finishGaps: (queue, timeoutMs) =>
         this.arrivals.finishGaps?.(queue, Math.min(timeoutMs, config.awaitTerminationMillisWhenShutdown)),
       createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)

@@ -1,5 +1,6 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { encodeFinished } from '../../client/finished-offsets.js'
+import { atNextMaster } from '../../client/next-master.js'
 import { mapPaced } from '../../client/paced.js'
 import { idleTimeout } from '../../client/idle-timeout.js'
 import type { ErrorReporter } from '../../diagnostics.js'
@@ -147,6 +148,13 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     for (const { address } of unwritten) health.requireHealthy(address)
     // Their masters have recovered meanwhile.
     return [...ignored, ...(await this.commit(new Set(unwritten.map(({ entry }) => entry.mq.key))))]
+  }
+
+  /** Nobody repeats the last commit of a queue, so it has to outlast a hand-over. */
+  protected override commitForFlush(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
+    const unwritten = (): OffsetEntry[] => this.entriesOf(queueKeys).filter(entry => this.#needsWrite(entry))
+    const brokerNames = (): string[] => unwritten().map(({ mq }) => this.#instance.routes.brokerNameOf(mq))
+    return atNextMaster(this.#instance, brokerNames, () => this.commit(queueKeys))
   }
 
   override persistAll(queueKeys: ReadonlySet<string>): void {

@@ -208,7 +208,14 @@ export abstract class OffsetStore {
 
   /** Like {@link commit}, but reports a failure instead of rejecting. */
   async flush(queueKeys: ReadonlySet<string>): Promise<void> {
-    await this.commit(queueKeys).catch((error: unknown) => this.report(toError(error), this.describe(queueKeys)))
+    await this.commitForFlush(queueKeys).catch((error: unknown) =>
+      this.report(toError(error), this.describe(queueKeys))
+    )
+  }
+
+  /** Like {@link commit}, for a caller that will not try again. */
+  protected commitForFlush(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
+    return this.commit(queueKeys)
   }
 
   /** Flushes the offset of one queue. */

@@ -1,3 +1,4 @@
+import { FAILOVER_MS } from '../../client/master-watch.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, TimeoutError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -54,6 +55,8 @@ interface Reading {
 interface Leaving {
   readonly is: 'leaving'
   readonly reader: QueueReader
+  /** Those of an interrupted reader. */
+  readonly expectedOffsets: readonly number[] | undefined
   left?: Promise<void>
   /** Whether a reset has voided the reader's progress. */
   wasReset: boolean
@@ -109,6 +112,8 @@ export interface AssignmentContext {
   isRunning(): boolean
   /** Whether the route of the queue's topic has the queue's master. */
   hasMaster(mq: MessageQueue): boolean
+  /** Whether the queue's broker has a master, or is about to have one, after a change of its master. */
+  expectsMaster(mq: MessageQueue): boolean
   /** See `Arrivals.finishGaps`. It takes at most this long, and no longer than a shutdown. */
   finishGaps(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined
   createReader(mq: MessageQueue, start: ReaderStart): QueueReader
@@ -254,7 +259,8 @@ export class Assignment {
   /** The lock on a queue is lost: no call starts, and nothing is read or stored, until it is acquired again. */
   lost(mq: MessageQueue): void {
     const reader = this.#readerIn(mq.key, 'reading')
-    if (reader !== undefined) this.#takeAgain(reader)
+    // The last commit has begun under the lock, and its generation protects it at the next master.
+    if (reader !== undefined && !this.#closed) this.#takeAgain(reader)
   }
 
   /**
@@ -324,6 +330,11 @@ export class Assignment {
   /** Stores the offsets and stops all readers. */
   async close(): Promise<void> {
     this.#closed = true
+    const unlocked = [
+      ...this.#allIn('interrupted').filter(({ resetTo }) => resetTo === undefined),
+      ...this.#allIn('leaving').filter(({ reader, wasReset }) => !wasReset && !mayCommit(reader))
+    ].filter(({ reader }) => !reader.processQueue.offsetReleased)
+    const stored = unlocked.map(({ reader, expectedOffsets }) => this.#storeUnderNewLock(reader, expectedOffsets))
     for (const { reader } of this.#allIn('interrupted')) abandon(reader)
     for (const queue of this.#queues.values()) {
       if (queue.state.is === 'leaving') queue.state.next = undefined
@@ -331,7 +342,7 @@ export class Assignment {
     }
     const leaving = this.#allIn('leaving').filter(({ reader }) => reader.processQueue.offsetReleased)
     for (const reader of this.committable) this.#passOnFinished(reader)
-    await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left)])
+    await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left), ...stored])
     // A reset may have crossed that write.
     await Promise.all(this.#moves)
     for (const reader of [...this.committable, ...this.readers]) abandon(reader)
@@ -396,19 +407,18 @@ export class Assignment {
     return this.isExclusive && this.#owned(mq).timesSuperseded < 2
   }
 
-  /** @param expectedOffsets those of an interrupted reader */
   #startLeaving(reader: QueueReader, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Leaving {
     const queue = this.#owned(reader.messageQueue)
-    const leaving: Leaving = { is: 'leaving', reader, wasReset: false }
+    const leaving: Leaving = { is: 'leaving', reader, expectedOffsets, wasReset: false }
     queue.state = leaving
-    leaving.left = this.#leave(leaving, drainTimeoutMs, expectedOffsets).finally(() => {
+    leaving.left = this.#leave(leaving, drainTimeoutMs).finally(() => {
       if (queue.state === leaving) queue.state = leaving.next ?? RELEASED
     })
     return leaving
   }
 
-  async #leave(leaving: Leaving, drainTimeoutMs: number, expectedOffsets?: readonly number[]): Promise<void> {
-    const { reader } = leaving
+  async #leave(leaving: Leaving, drainTimeoutMs: number): Promise<void> {
+    const { reader, expectedOffsets } = leaving
     const { messageQueue, processQueue } = reader
     const { offsets, handOver } = this.#context
     // A master that stops may still acknowledge a commit, but forgets what is finished beyond the offset.
@@ -430,7 +440,7 @@ export class Assignment {
       this.#passOnFinished(reader)
       offsets.release?.([messageQueue.key])
       await offsets.persist(messageQueue)
-    }
+    } else if (!wasAbandoned && !leaving.wasReset) await this.#storeUnderNewLock(reader, expectedOffsets)
     // A seek has started a new reader meanwhile, which needs the claim or lock.
     if (this.#stateOf(messageQueue.key) !== leaving) return
     const isVoid = wasAbandoned || leaving.wasReset
@@ -457,17 +467,45 @@ export class Assignment {
     if (skipsFinished) offsets.passOn(messageQueue, processQueue.finishedAhead)
   }
 
-  /** An application that commits by itself may count on getting again what it has not committed. */
+  /**
+   * A change of the master ends a lock, without which nothing may be stored. So a queue that is given up at such a time
+   * is locked once more for its last commit.
+   */
+  async #storeUnderNewLock(reader: QueueReader, expected: readonly number[] | undefined): Promise<void> {
+    const { messageQueue: mq } = reader
+    const { offsets, handOver, expectsMaster, report } = this.#context
+    const progress = this.#progressOf(reader, expected)
+    if (progress === undefined || handOver.lockOf === undefined) return
+    const endMs = timers.now() + FAILOVER_MS
+    const isWanted = (): boolean => timers.now() < endMs && expectsMaster(mq)
+    const taking: Taking = { others: 'unknown', isExclusive: this.#isOnlyReaderOf(mq), onStalled: () => undefined }
+    try {
+      const stored = await handOver.take(mq, taking, isWanted)
+      if (handOver.holds?.(mq) !== true || !this.#isUntouched(mq, stored, progress.expectedOffsets)) return
+      offsets.update(mq, progress.offset, false)
+      offsets.passOn(mq, progress.finished)
+      await offsets.persist(mq)
+    } catch (error) {
+      report(toError(error), `storing the offset of ${mq.toString()}`)
+    }
+  }
+
   #keepProgress(reader: QueueReader, expected: readonly number[] | undefined): void {
+    const queue = this.#owned(reader.messageQueue)
+    queue.unstored = this.#progressOf(reader, expected) ?? queue.unstored
+  }
+
+  /** An application that commits by itself may count on getting again what it has not committed. */
+  #progressOf(reader: QueueReader, expected: readonly number[] | undefined): Progress | undefined {
     const { messageQueue: mq, processQueue, continuity } = reader
     const { offsets, explicitCommit } = this.#context
     const offset = explicitCommit ? offsets.readFromMemory(mq) : reader.consumedOffset
-    if (offset < 0 || continuity.topicWasMissing) return
+    if (offset < 0 || continuity.topicWasMissing) return undefined
     // Only the last message that was read can show that the queue is still the same.
     const lastRead = continuity.last?.offset ?? -1
     const finished = explicitCommit ? [] : processQueue.finishedAhead.filter(each => each <= lastRead)
     const expectedOffsets = expected ?? offsets.expectedInStore(mq)
-    this.#owned(mq).unstored = { offset, finished, expectedOffsets, continuity }
+    return { offset, finished, expectedOffsets, continuity }
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { ClientInstance } from '../../client/client-instance.js'
+import { atNextMaster } from '../../client/next-master.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -207,7 +208,12 @@ export class QueueLocks {
     // A lock that is granted after the unlock would keep the other members from its queue for a minute.
     await Promise.all(this.#locking)
     const held = [...this.#held.values()].map(lock => lock.mq)
-    const mqs = [...held, ...this.#unsure.values(), ...this.#stillLocked()]
+    const stillLocked = this.#stillLocked()
+    // Their unlock is in flight and may yet fail, or their broker has no master at the moment.
+    const unconfirmed = [...this.#released.values()].flatMap(({ mq, unlockedAt }) =>
+      unlockedAt === undefined ? mq : []
+    )
+    const mqs = [...new Set([...held, ...this.#unsure.values(), ...stillLocked, ...unconfirmed])]
     this.#held.clear()
     this.#released.clear()
     const isSilent = (mq: MessageQueue): boolean => this.#instance.health.isSilent(this.#masterOf(mq) ?? '')
@@ -293,8 +299,10 @@ export class QueueLocks {
     }
     await Promise.all(
       [...byBroker].map(async ([brokerName, queues]) => {
+        const request = (): Promise<void> => ask(this.#instance.requireMaster(brokerName), queues)
         try {
-          await ask(this.#instance.requireMaster(brokerName), queues)
+          // After the shutdown no timer repeats an unlock.
+          await (this.#isClosed ? atNextMaster(this.#instance, () => [brokerName], request) : request())
         } catch (error) {
           this.#report(
             toError(error),
