@@ -554,6 +554,7 @@ export interface NativeSendTemplate {
   defaultTopic: string
   defaultTopicQueueNums: number
   brokerName: string
+  storeId?: string
   unitMode: boolean
   producerId: string
   /** Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`). */

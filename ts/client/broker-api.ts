@@ -431,6 +431,7 @@ export class BrokerApi {
       delayMs?: number | undefined
       maxReconsumeTimes: number | undefined
       failure?: string | undefined
+      storeId?: string | undefined
       copyId?: string
       retryAge?: number | undefined
     },

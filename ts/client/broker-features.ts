@@ -26,6 +26,10 @@ export interface Features extends Capabilities {
   readonly keepsClaims?: true
   /** Set if it leaves a message to the member that has a handler for it, although a pop takes all tags. */
   readonly checksHandles?: true
+  /** Set if a change of an invisible time may be sent again after a lost response. */
+  readonly repeatsChanges?: true
+  /** The id of its data. */
+  readonly storeId?: string
   /** The longest exact delay of a retry, in milliseconds. Absent if its retries have only delay levels. */
   readonly maxRetryDelayMs?: number
 }
@@ -44,6 +48,7 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
   const hasRegion = 'MSG_REGION' in extFields
   const capabilities = capabilitiesOf(version, hasRegion)
   const { sharedSends, checksOrder, wireCompression, keepsClaims, checksHandles, maxRetryDelayMs } = extFields
+  const { repeatsChanges, storeId } = extFields
   // Every release of ours has sent the version of 5.5.0.
   const isTooOld = !capabilities.hasTimers
   if (isTooOld || sharedSends === undefined) {
@@ -60,6 +65,8 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
     ...(wireCompression === 'true' && { compresses: true }),
     ...(keepsClaims === 'true' && { keepsClaims: true }),
     ...(checksHandles === 'true' && { checksHandles: true }),
+    ...(repeatsChanges === 'true' && { repeatsChanges: true }),
+    ...(storeId !== undefined && { storeId }),
     ...(maxRetryDelayMs !== undefined && { maxRetryDelayMs: Number(maxRetryDelayMs) })
   }
 }

@@ -20,6 +20,7 @@ export class RouteTable {
   version = 0
   readonly #routes = new Map<string, TopicRouteData>()
   readonly #brokerAddrs = new Map<string, ReadonlyMap<number, string>>()
+  readonly #storeIds = new Map<string, string | undefined>()
   readonly #unusedBrokerAddrs = new Map<string, ReadonlyMap<number, string>>()
   readonly #unusedLogicalQueues = new Map<string, TopicRouteData['logicalQueues']>()
 
@@ -40,6 +41,7 @@ export class RouteTable {
       // The addresses may have come from another route, and have gone with it.
       if (changed || !this.isUsed(brokerName)) {
         this.#brokerAddrs.set(brokerName, brokerAddrs)
+        this.#storeIds.set(brokerName, route.storeIds?.get(brokerName))
         this.version++
       }
       this.#unusedBrokerAddrs.delete(brokerName)
@@ -97,6 +99,21 @@ export class RouteTable {
   /** The address of the master of a broker that is in use. */
   masterAddress(brokerName: string): string | undefined {
     return this.#brokerAddrs.get(brokerName)?.get(MASTER_ID)
+  }
+
+  /** Takes the ids in a route that nobody uses, for the masters that still have the same address. */
+  putStoreIds({ brokerDatas, storeIds }: TopicRouteData): void {
+    for (const { brokerName, brokerAddrs } of brokerDatas) {
+      const id = storeIds?.get(brokerName)
+      if (id === this.storeId(brokerName) || brokerAddrs.get(MASTER_ID) !== this.masterAddress(brokerName)) continue
+      this.#storeIds.set(brokerName, id)
+      this.version++
+    }
+  }
+
+  /** The id of the data of a broker that is in use. It tells that broker from another one of its name. */
+  storeId(brokerName: string): string | undefined {
+    return this.isUsed(brokerName) ? this.#storeIds.get(brokerName) : undefined
   }
 
   /**

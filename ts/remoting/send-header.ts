@@ -50,6 +50,7 @@ export function sendRequest(
     l: more.maxReconsumeTimes,
     m: fields.batch,
     n: template.brokerName,
+    storeId: template.storeId,
     retryAge: more.retryAgeMs,
     copyId: more.copyId,
     series: more.series,

@@ -85,6 +85,8 @@ export interface SendTemplateFields {
   readonly defaultTopic: string
   readonly defaultTopicQueueNums: number
   readonly brokerName: string
+  /** The id of that broker's data, if its route has one. Any other broker refuses the sends. */
+  readonly storeId?: string
   readonly unitMode: boolean
   /** 16 random hex digits. It tells our broker that this client obeys waits, and may number its attempts. */
   readonly producerId: string

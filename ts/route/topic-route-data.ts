@@ -57,6 +57,8 @@ export interface TopicRouteData {
   readonly logicalQueues?: readonly LogicalQueues[] | undefined
   /** For each broker whose nodes run several replica groups, the names of all those groups. */
   readonly replicaGroups?: ReadonlyMap<string, readonly string[]> | undefined
+  /** By broker name, the id of its master's data. Only this package's brokers have one. */
+  readonly storeIds?: ReadonlyMap<string, string> | undefined
   /** The masters that have left in the last ten minutes, sorted by name; undefined if there are none. */
   readonly absent?: readonly AbsentMaster[] | undefined
 }
@@ -76,6 +78,9 @@ export function parseTopicRouteData(body: Buffer): TopicRouteData {
   const groups = brokerDatas
     .map(broker => [broker.brokerName, groupsBeside(broker, filterServers)] as const)
     .filter(([, names]) => names.length > 0)
+  const storeIds = brokerDatas.flatMap(({ brokerName, brokerAddrs }) =>
+    advertisedBy(brokerAddrs.get(MASTER_ID), filterServers, STORE_SCHEME).map(id => [brokerName, id] as const)
+  )
   const absent = list(route['absentMasters'], 'absentMasters').map(parseAbsentMaster)
   return {
     orderTopicConf: typeof orderTopicConf === 'string' && orderTopicConf !== '' ? orderTopicConf : undefined,
@@ -83,6 +88,7 @@ export function parseTopicRouteData(body: Buffer): TopicRouteData {
     brokerDatas,
     ...(absent.length === 0 ? {} : { absent }),
     ...(groups.length === 0 ? {} : { replicaGroups: new Map(groups) }),
+    ...(storeIds.length === 0 ? {} : { storeIds: new Map(storeIds) }),
     ...(mappings.length === 0 ? {} : { logicalQueues: joinMappings(mappings.map(parseMapping)) })
   }
 }
@@ -158,6 +164,19 @@ function parseBrokerData(value: unknown): BrokerData {
 
 /** Each replica registers the names of all groups of its node as filter servers, which every name server passes on. */
 const GROUP_SCHEME = 'group://'
+/** In the same way it registers the id of its data. */
+const STORE_SCHEME = 'store://'
+
+/** The entries with a scheme among the filter servers of the broker at an address, without that scheme. */
+function advertisedBy(
+  address: string | undefined,
+  filterServers: Readonly<Record<string, unknown>>,
+  scheme: string
+): string[] {
+  const servers = address === undefined ? undefined : filterServers[address]
+  const entries = Array.isArray(servers) ? servers.map(String) : []
+  return entries.filter(each => each.startsWith(scheme)).map(each => each.slice(scheme.length))
+}
 
 /**
  * The groups that all replicas of a broker name. One that is being added counts only once it is on every node.
@@ -165,11 +184,10 @@ const GROUP_SCHEME = 'group://'
  * @param filterServers the `filterServerTable` of a route
  */
 function groupsBeside({ brokerAddrs }: BrokerData, filterServers: Readonly<Record<string, unknown>>): string[] {
-  const [first = [], ...others] = [...brokerAddrs.values()].map(address => {
-    const servers = filterServers[address]
-    return Array.isArray(servers) ? servers.map(String).filter(each => each.startsWith(GROUP_SCHEME)) : []
-  })
-  return first.filter(each => others.every(named => named.includes(each))).map(each => each.slice(GROUP_SCHEME.length))
+  const [first = [], ...others] = [...brokerAddrs.values()].map(address =>
+    advertisedBy(address, filterServers, GROUP_SCHEME)
+  )
+  return first.filter(each => others.every(named => named.includes(each)))
 }
 
 function parseMapping(value: unknown): QueueMapping {
@@ -225,7 +243,8 @@ function comparable(route: TopicRouteData): string {
   const logical = route.logicalQueues?.map(queues => ({ ...queues, brokers: [...queues.brokers] }))
   const absent = route.absent?.map(({ queues, isOverdue }) => [queues, isOverdue])
   const groups = [...(route.replicaGroups ?? [])]
-  return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical, groups, absent])
+  const storeIds = [...(route.storeIds ?? [])]
+  return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical, groups, absent, storeIds])
 }
 
 /** The maximum number of queues in a topic: far above real configurations, far below what would crash the process. */

@@ -19,7 +19,8 @@ function setUp(t: TestContext, { ageMs = 0, transitMs = 0 } = {}) {
   const changes: (Change & { respond(): void; fail(error: Error): void })[] = []
   const acks: { offsets: number[]; fail(error: Error): void }[] = []
   const reports: string[] = []
-  const requests: Pick<PopRequests, 'ack' | 'changeInvisibleTime'> = {
+  const requests: Pick<PopRequests, 'ack' | 'changeInvisibleTime' | 'successorOf'> = {
+    successorOf: () => undefined,
     ack: (_broker, offsets) => new Promise((_, fail) => acks.push({ offsets: [...offsets.values()].flat(), fail })),
     changeInvisibleTime: (old, _offset, change) =>
       new Promise((resolve, fail) => changes.push({ ...change, respond: () => resolve(old), fail }))

@@ -2,8 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, SecurityConfig};
 use rocketmq_broker_core::config::{BrokerConfig, MetricsExporterType};
@@ -38,10 +40,15 @@ use crate::metrics_server::serve_metrics;
 use crate::outgoing::Outgoing;
 use crate::ports::{bind_main, vip_address};
 use crate::security::{Certificates, Security};
+use crate::store_id::StoreId;
 use crate::tasks::Tasks;
 
 /// How long a shutdown waits for clients to read their responses and for messages to reach the disk.
 const STOP_GRACE: Duration = Duration::from_secs(3);
+/// How long busy connections may take to drain. The 128 KiB in a client's socket take 4 seconds at 256 kbit/s.
+const DRAIN_LIMIT: Duration = Duration::from_secs(5);
+/// The same for a master that another replica is to replace. The clients that have left wait for that.
+const MASTER_DRAIN_LIMIT: Duration = Duration::from_secs(1);
 
 /// Statistics of a broker's run and shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,6 +160,7 @@ impl Broker {
         ClusterState::restrict(core);
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref(), config.wire_compression);
         let certificates = Certificates { admission: Arc::clone(&admission), outgoing: outgoing_tls.clone() };
+        let store_id = Arc::new(StoreId::load(&parts.meta, fs));
         let front = Front::new(
             Arc::clone(core),
             Arc::clone(&state),
@@ -161,11 +169,14 @@ impl Broker {
             master,
             outgoing,
             certificates,
+            Arc::clone(&store_id),
         );
+        let mut server_options = ServerOptions::with_idle_of_at_least(config.channel_expired_timeout);
+        server_options.limits.half_closes = true;
         let accept_on = |port| {
             Server::start(
                 port,
-                ServerOptions::with_idle_of_at_least(config.channel_expired_timeout),
+                server_options,
                 Some(Arc::clone(&admission)),
                 Arc::clone(&front),
                 loops,
@@ -206,6 +217,7 @@ impl Broker {
             Arc::clone(&client),
             Arc::clone(&clock),
             advertised,
+            store_id,
         );
         let node = Arc::new(Node {
             runtime: Arc::clone(&runtime),
@@ -340,7 +352,7 @@ impl Broker {
         controller.hand_over(id).await.map_err(|cause| BrokerError::Replication(with_causes(&*cause)))
     }
 
-    /// Stops the broker: refuses new connections and sends, unregisters, responds to held requests, closes the
+    /// Stops the broker: refuses new connections, drains the busy ones, refuses sends, unregisters, closes the other
     /// connections, writes the tables, and flushes and closes the store.
     ///
     /// # Errors
@@ -354,9 +366,10 @@ impl Broker {
             () = self.front.slowed_oneways.release(&core.connection_clock) => {}
             () = sleep(&core.connection_clock, STOP_GRACE) => {}
         }
+        let mut connections_closed: usize = self.servers.iter().map(Server::connection_count).sum();
+        let held_pulls_answered = self.drain_connections().await;
         let resigned = self.withdraw(Replication::stop).await;
         let name_servers_told = self.registrar.unregister_all().await;
-        let held_pulls_answered = self.runtime.end_held_requests();
         let responded = async {
             changes_made(self.runtime.core()).await;
             tokio::join!(self.runtime.drained(), self.front.master.drained())
@@ -365,12 +378,11 @@ impl Broker {
             _ = responded => {}
             () = sleep(&core.connection_clock, STOP_GRACE) => {}
         }
-        let mut connections_closed = match &self.grpc {
-            Some(grpc) => grpc.shutdown().await,
-            None => 0,
-        };
+        if let Some(grpc) = &self.grpc {
+            connections_closed += grpc.shutdown().await;
+        }
         for server in &self.servers {
-            connections_closed += server.shutdown(STOP_GRACE, &core.connection_clock).await;
+            server.shutdown(STOP_GRACE, &core.connection_clock).await;
         }
         changes_made(self.runtime.core()).await;
         self.front.refused_oneways.report_counts();
@@ -386,6 +398,23 @@ impl Broker {
             commit_log_end: core.store.max_physical_offset(),
             took_ms: u64::try_from((core.connection_clock.uptime() - began).as_millis()).unwrap_or(u64::MAX),
         })
+    }
+
+    /// Hands out no more messages, and sends this package's clients away. What they have in flight is still stored and
+    /// gets its response. Returns how many held requests it has ended.
+    async fn drain_connections(&self) -> usize {
+        let (core, clock) = (self.runtime.core(), self.runtime.core().connection_clock());
+        let is_replaced = core.is_master() && core.config().replication.controller_mode;
+        self.front.is_draining.store(true, Ordering::SeqCst);
+        self.runtime.begin_shutdown();
+        self.servers.iter().for_each(Server::stop_accepting);
+        let held = self.runtime.end_held_requests();
+        tokio::select! {
+            _ = join_all(self.servers.iter().map(|server| server.drain(clock))) => {}
+            () = sleep(clock, if is_replaced { MASTER_DRAIN_LIMIT } else { DRAIN_LIMIT }) => {}
+        }
+        self.front.is_draining.store(false, Ordering::SeqCst);
+        held
     }
 
     /// Stops the broker and closes its files without waiting for clients, slaves or name servers, which may be in a process

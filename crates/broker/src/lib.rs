@@ -16,6 +16,7 @@ mod metrics_server;
 mod outgoing;
 mod ports;
 mod security;
+mod store_id;
 mod tasks;
 
 pub use broker::{Broker, ShutdownSummary};

@@ -48,6 +48,7 @@ fn send_request(out: &mut Vec<u8>, serialize_type: SerializeType, signer: Option
         max_reconsume_times: None,
         batch: Some(false),
         broker_name: Some("broker-a".into()),
+        store_id: None,
         retry_age: None,
         copy_id: None,
         series: None,

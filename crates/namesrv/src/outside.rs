@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rocketmq_auth::Party;
-use rocketmq_codec::body::{BrokerData, ClusterInfo, MASTER_ID, REPLICA_GROUP_SCHEME, TopicRouteData};
+use rocketmq_codec::body::{BrokerData, ClusterInfo, MASTER_ID, REPLICA_GROUP_SCHEME, STORE_SCHEME, TopicRouteData};
 use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_remoting::reply::{Handled, Refusal};
 use rocketmq_remoting::{Acceptance, Burst, Connection, Service};
@@ -99,13 +99,13 @@ impl RouteTables {
         let mut filter_servers = std::mem::take(&mut route.filter_server_table);
         for BrokerData { broker_name, broker_addrs, .. } in &mut route.broker_datas {
             for inner in broker_addrs.values() {
-                let mut groups = filter_servers.remove(inner).unwrap_or_default();
+                let mut entries = filter_servers.remove(inner).unwrap_or_default();
                 // The other entries are inner addresses.
-                groups.retain(|entry| entry.starts_with(REPLICA_GROUP_SCHEME));
+                entries.retain(|entry| entry.starts_with(REPLICA_GROUP_SCHEME) || entry.starts_with(STORE_SCHEME));
                 if let Some(outside) = self.outside_address(broker_name, inner)
-                    && !groups.is_empty()
+                    && !entries.is_empty()
                 {
-                    route.filter_server_table.insert(outside.to_owned(), groups);
+                    route.filter_server_table.insert(outside.to_owned(), entries);
                 }
             }
             self.translate_replicas(broker_name, broker_addrs)?;

@@ -24,6 +24,7 @@ pub struct NativeSendTemplate {
     pub default_topic: String,
     pub default_topic_queue_nums: i32,
     pub broker_name: String,
+    pub store_id: Option<String>,
     pub unit_mode: bool,
     pub producer_id: String,
     /// Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`).
@@ -56,6 +57,7 @@ impl<'a> Framer<'a> {
             default_topic_queue_nums: template.default_topic_queue_nums,
             unit_mode: template.unit_mode,
             broker_name: Some(template.broker_name.as_str().into()),
+            store_id: template.store_id.as_deref().map(Into::into),
             timeout: timeout.filter(|timeout| *timeout < AMPLE_TIMEOUT).map(|timeout| timeout.as_millis() as i64),
             producer_id: timeout.map(|_| template.producer_id.as_str().into()),
         };

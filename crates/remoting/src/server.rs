@@ -58,6 +58,9 @@ const IDLE_SCAN: Duration = Duration::from_secs(10);
 /// Pause after a failed accept, which would otherwise keep failing immediately until resources are freed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// How often a drain looks at the connections.
+const DRAIN_POLL: Duration = Duration::from_millis(2);
+
 /// A listening server. [`Server::shutdown`] ends it; dropping it only stops accepting.
 pub struct Server {
     local: SocketAddr,
@@ -159,6 +162,18 @@ impl Server {
     /// Stops accepting; connections stay.
     pub fn stop_accepting(&self) {
         self.shared.stopping.send_replace(true);
+    }
+
+    /// Asks the busy peers that [leave on request](Connection::note_leaves_on_request) to do so, and resolves when
+    /// each has left or is quiet. All connections are served meanwhile.
+    pub async fn drain(&self, clock: &Arc<dyn Clock>) {
+        loop {
+            let open: Vec<_> = self.shared.connections.lock().values().cloned().collect();
+            if open.into_iter().filter(|connection| connection.send_away()).count() == 0 {
+                return;
+            }
+            sleep(clock, DRAIN_POLL).await;
+        }
     }
 
     /// Stops accepting, lets every connection finish its replies, closes after `grace` those whose readers are

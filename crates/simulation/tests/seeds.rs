@@ -126,6 +126,16 @@ mod scenario {
         fn a_crash_after_a_purge_repeats_no_delayed_message() {
             run("crash-after-purge");
         }
+
+        #[test]
+        fn a_start_on_a_full_disk_repeats_no_delayed_message() {
+            run("crash-on-full-disk");
+        }
+
+        #[test]
+        fn restarts_within_a_lease_revive_no_acknowledged_job() {
+            run("restarts-within-leases");
+        }
     }
 
     mod clocks {

@@ -28,8 +28,8 @@ const ONEWAY_TERMS: Terms = { timeoutMs: 0, requestMs: 0, plan: {} }
 
 /** Collects the sends of a producer to one broker into batches: of entries, and where that helps into lists. */
 export class BrokerBatcher {
-  readonly header: SendTemplateFields
-  readonly template: SendTemplate
+  header: SendTemplateFields
+  template: SendTemplate
   readonly quotas = new QuotaWaits()
   readonly listSupport: ListSupport
   readonly lists: OpenLists
@@ -47,17 +47,26 @@ export class BrokerBatcher {
   constructor(sender: Sender, brokerName: string) {
     const { producerGroup, createTopicKey: defaultTopic, defaultTopicQueueNums, unitMode } = sender.settings
     const producerId = randomBytes(8).toString('hex')
-    this.header = { producerGroup, defaultTopic, defaultTopicQueueNums, brokerName, unitMode, producerId }
+    this.#master = new Master(sender.instance, brokerName)
+    const header = { producerGroup, defaultTopic, defaultTopicQueueNums, brokerName, unitMode, producerId }
+    this.header = withStoreId(header, this.#master)
     this.template = sender.instance.remoting.sendTemplate(this.header, sender.compressor)
     this.listSupport = new ListSupport(sender, this)
     this.lists = new OpenLists(sender, this)
     this.#sender = sender
-    this.#master = new Master(sender.instance, brokerName)
   }
 
   get master(): Master {
-    if (!this.#master.isCurrent) this.#master = new Master(this.#sender.instance, this.header.brokerName)
+    if (!this.#master.isCurrent) this.#followMaster()
     return this.#master
+  }
+
+  #followMaster(): void {
+    const { instance, compressor } = this.#sender
+    this.#master = new Master(instance, this.header.brokerName)
+    if (this.#master.storeId === this.header.storeId) return
+    this.header = withStoreId(this.header, this.#master)
+    this.template = instance.remoting.sendTemplate(this.header, compressor)
   }
 
   /** Whether a send to its master may be held, or be a trial. */
@@ -86,9 +95,10 @@ export class BrokerBatcher {
   /**
    * Whether a one-way send asks for a response to keep the order of its key. Nothing else could end its turn, and
    * without a number it would be stored before an earlier send that has to be repeated. One that is held needs
-   * a response too, because it may be the trial.
+   * a response too, because it may be the trial. So does one that a broker with other data may refuse.
    */
   acknowledgesOneway(queue: SendQueue, content: SendContent): boolean {
+    if (this.master.mayBeReplaced) return true
     return this.isInTrouble || this.takesTurn(queue, content) || (queue.mayRepeat && turnKeysOf(content) !== undefined)
   }
 
@@ -201,4 +211,11 @@ export class BrokerBatcher {
     const maxCount = this.inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES
     if (fillsWindow || bytes >= MAX_BATCH_BYTES || count >= maxCount) this.flush()
   }
+}
+
+/** The addon takes no field that is undefined. */
+function withStoreId(header: SendTemplateFields, { storeId }: Master): SendTemplateFields {
+  if (storeId !== undefined) return { ...header, storeId }
+  const { storeId: _former, ...others } = header
+  return others
 }

@@ -10,6 +10,10 @@ export class Master {
   readonly features: Features | undefined
   /** The same, or else those of its last connection. */
   readonly latest: Features | undefined
+  /** The id of its data, by the route. */
+  readonly storeId: string | undefined
+  /** Whether a connection has closed since the server at its address last showed that id. */
+  readonly mayBeReplaced: boolean
   readonly window: Window
   /** Whether the entries of a batch leave in one frame. */
   readonly sharesFrames: boolean
@@ -25,6 +29,9 @@ export class Master {
     this.address = address
     this.features = instance.features.of(address ?? '')
     this.latest = instance.features.latest(address ?? '')
+    this.storeId = instance.routes.storeId(brokerName)
+    this.mayBeReplaced =
+      this.storeId !== undefined && this.latest !== undefined && this.features?.storeId !== this.storeId
     this.window = address === undefined ? new Window() : instance.windows.of(address)
     this.sharesFrames = this.features?.takesSharedFrames === true && !instance.remoting.hasHooks
     this.mayReorder = this.latest?.isOwn !== true

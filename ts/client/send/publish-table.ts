@@ -252,9 +252,21 @@ export class PublishTable implements ProducerInner {
     if (nowMs - known.refreshedMs < REFRESH_INTERVAL_MS) return
     known.refreshedMs = nowMs
     const instance = this.#instance
-    instance.updateTopicRoute(topic).catch((error: unknown) => {
+    this.#lookUpAgain(topic).catch((error: unknown) => {
       if (instance.state === ServiceState.RUNNING) instance.report(toError(error), 'refreshing topic routes')
     })
+  }
+
+  /**
+   * A topic without a route keeps its last one, so that a send can create it again. If its broker was emptied, only the
+   * template's route has the id that such a send has to name.
+   */
+  async #lookUpAgain(topic: string): Promise<void> {
+    const instance = this.#instance
+    const route = await instance.updateTopicRoute(topic)
+    if (route !== undefined || instance.routes.get(topic)?.storeIds === undefined) return
+    const template = await instance.nameServerApi.getTopicRoute(this.#config.createTopicKey, instance.waitOptions())
+    if (template !== undefined) instance.routes.putStoreIds(template)
   }
 
   /**

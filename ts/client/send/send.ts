@@ -138,6 +138,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   /** Whether its attempt shows if a stuck master works again. */
   #isTrial = false
   #gotGoAway = false
+  /** Set if the last attempt of a one-way send has met a broker with other data. It waits for the route's new id. */
+  #awaitsRoute = false
   #isAcknowledgedOneway = false
   #wasInRefusedList = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
@@ -519,7 +521,7 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
 
   /** A one-way send gets no second attempt, but one that was held has not had its first. */
   get #isUnobserved(): boolean {
-    if (this.mode === 'oneway') return this.isRepeated || this.#stall === undefined
+    if (this.mode === 'oneway') return !this.#awaitsRoute && (this.isRepeated || this.#stall === undefined)
     return this.#plan.bulk?.isAbandoned === true
   }
 
@@ -860,7 +862,9 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
     const broker = instance.features.latest(this.#attemptAddress || (this.address ?? ''))
     const isListed = error instanceof BrokerError && settings.retryResponseCodes.has(error.responseCode)
     // `retryResponseCodes` turns off neither the wait for the next master nor the pace of a stream.
-    const kind = kindOf(error, isListed || (failsOver && suggestsFailover(error)) || this.#isPacedBy(error))
+    const allowsAnother = isListed || (failsOver && suggestsFailover(error)) || this.#isPacedBy(error)
+    this.#awaitsRoute = this.mode === 'oneway' && hasCause(error, 'notMaster') && this.#batcher.master.mayBeReplaced
+    const kind = this.#awaitsRoute ? 'unreachable' : kindOf(error, allowsAnother)
     const recognizesRetry = broker?.isOwn === true || failsOver || this.#content.deduplicationIds !== undefined
     const durationMs = timers.now() - this.#attemptStartMs
     const attempt = { brokerName, queueId: mq!.queueId, durationMs, error, outcome, kind, recognizesRetry }

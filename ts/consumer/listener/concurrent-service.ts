@@ -201,7 +201,7 @@ export class ConsumeConcurrentlyService
     await Promise.all(
       messages.map(async message => {
         try {
-          await sendMessageBack(message, delayLevel, cause)
+          await this.confirmed(message, queue, () => sendMessageBack(message, delayLevel, cause))
           gone.push(message)
         } catch (error) {
           report(toError(error), `sending ${message.toString()} back to the broker for a retry`)

@@ -1,3 +1,4 @@
+import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { setMaxListeners } from 'node:events'
@@ -7,6 +8,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { SOON, pause, timers } from '../../timers.js'
 import type { RateLimit } from '../config/rate-limit.js'
+import { awaitsConfirmation } from '../member/send-back.js'
 import type { HeldMessages, ListenerState, ValueReader } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
@@ -377,6 +379,25 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     }, ms)
     this.#delays.add(timer)
     return timer
+  }
+
+  /**
+   * Stores the retry or dead letter of a message. While its broker may have that already, the request is repeated,
+   * because another call of the listener would be a duplicate.
+   */
+  protected async confirmed(message: MessageExt, queue: HeldMessages, store: () => Promise<void>): Promise<void> {
+    for (;;) {
+      try {
+        return await store()
+      } catch (error) {
+        if (!awaitsConfirmation(message) || this.stopped || queue.dropped) throw error
+        this.#options.report(
+          toError(error),
+          `repeating the request for the retry or dead letter of ${message.toString()}`
+        )
+      }
+      await pause(RETRY_INTERVAL_MS)
+    }
   }
 
   protected cancel(timer: NodeJS.Timeout): void {

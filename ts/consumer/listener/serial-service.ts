@@ -208,7 +208,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     for (const message of messages) {
       const failure = this.#options.failureOf?.(message, error)
       const isLast = isFinal || this.isDoomed(message) || !hasAttempt(message, await this.retryLimit(message), 'next')
-      if (isLast && (await this.#tryDeadLetter(message, failure, error))) {
+      if (isLast && (await this.#tryDeadLetter(message, processQueue, failure, error))) {
         dead.push(message)
       } else {
         pauseMs ??= this.pauseOf(context, messages)
@@ -292,9 +292,14 @@ export abstract class SerialService<Context extends CallContext> extends Listene
       this.#serialQueues.delete(serialQueue.id)
   }
 
-  async #tryDeadLetter(message: MessageExt, failure: MessageFailure | undefined, cause: Error): Promise<boolean> {
+  async #tryDeadLetter(
+    message: MessageExt,
+    queue: HeldMessages,
+    failure: MessageFailure | undefined,
+    cause: Error
+  ): Promise<boolean> {
     try {
-      await this.#options.sendToDeadLetters(message, failure, cause)
+      await this.confirmed(message, queue, () => this.#options.sendToDeadLetters(message, failure, cause))
       return true
     } catch (error) {
       this.#options.report(toError(error), `sending ${message.toString()} to the dead letters`)

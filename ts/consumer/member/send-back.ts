@@ -4,8 +4,11 @@ import type { InnerMessage } from '../../client/inner-producer.js'
 import { CLIENT_INNER_PRODUCER_GROUP } from '../../client/inner-producer.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import { idleTimeout } from '../../client/idle-timeout.js'
+import { suggestsFailover } from '../../client/send/broker-faults.js'
+import { outcomeOfError } from '../../client/send/outcome.js'
+import { repeatWhile } from '../../client/wait-out.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { BrokerError, NotSupportedError, toError } from '../../errors.js'
+import { BrokerError, NotSupportedError, type RocketMQError, asRocketMQError, hasCause, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import { encodeFailure } from '../../message/failure.js'
 import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
@@ -30,6 +33,8 @@ export const FIRST_DELAY_LEVEL = 3
 export const DEAD_LETTER = -1
 /** The pause before a retry or dead letter that the broker has not taken is tried again, as in Java. */
 export const REFUSED_RETRY_MS = 5_000
+/** For how long our broker recognizes a repeated request. */
+const RECOGNIZED_MS = 15 * 60_000
 /** Left free for the properties that a broker adds to a delayed message. */
 const BROKER_PROPERTIES_BYTES = 1_024
 
@@ -64,18 +69,50 @@ export interface Retry {
   readonly failure: MessageFailure | undefined
 }
 
-/** The first request of each retry or dead letter that no broker has confirmed yet. */
-const unconfirmed = new WeakMap<MessageExt, { readonly copyId: string; readonly sinceMs: number }>()
+/** A retry or dead letter that no broker has confirmed yet. */
+interface Unconfirmed {
+  readonly copyId: string
+  /** When its first request was made. */
+  readonly sinceMs: number
+  /** See {@link awaitsConfirmation}. */
+  isAwaited: boolean
+}
+
+const unconfirmed = new WeakMap<MessageExt, Unconfirmed>()
+
+/**
+ * Whether a message's broker may have stored its retry or dead letter, and would recognize the request if it came
+ * again. Until the broker has responded, any other way to retry the message could deliver it twice.
+ */
+export function awaitsConfirmation(message: MessageExt): boolean {
+  const copy = unconfirmed.get(message)
+  return copy?.isAwaited === true && timers.now() - copy.sinceMs < RECOGNIZED_MS
+}
 
 /** Sends one request for a copy. All have one id until one succeeds, so that the broker stores the copy once. */
 async function once(
+  { instance }: Sending,
   message: MessageExt,
   send: (copyId: string, retryAgeMs?: number) => Promise<unknown>
 ): Promise<void> {
   const first = unconfirmed.get(message)
-  if (first === undefined) unconfirmed.set(message, { copyId: randomUUID(), sinceMs: timers.now() })
-  await send(unconfirmed.get(message)!.copyId, first && Math.ceil(timers.now() - first.sinceMs))
+  const copy = first ?? { copyId: randomUUID(), sinceMs: timers.now(), isAwaited: false }
+  const isRecognized = instance.features.latest(instance.routes.masterAddress(message.brokerName) ?? '')?.isOwn === true
+  unconfirmed.set(message, copy)
+  try {
+    await send(copy.copyId, first && Math.ceil(timers.now() - first.sinceMs))
+  } catch (thrown) {
+    const error = asRocketMQError(thrown)
+    const mayBeStored = error.mayBeStored ?? outcomeOfError(error) === 'unknown'
+    copy.isAwaited = isOutage(error) && (copy.isAwaited || (isRecognized && mayBeStored))
+    throw thrown
+  }
   unconfirmed.delete(message)
+}
+
+/** Whether the broker is away, and has not refused the request for what it asks. */
+function isOutage(error: RocketMQError): boolean {
+  return error instanceof BrokerError ? suggestsFailover(error) || hasCause(error, 'notMaster') : error.retryable
 }
 
 /** The member that sends messages back. */
@@ -120,7 +157,7 @@ export async function sendMessageBack(
   try {
     return await sendReference(context, message, retry, signal)
   } catch (error) {
-    if (signal?.aborted === true) throw error
+    if (signal?.aborted === true || awaitsConfirmation(message)) throw error
     if (cannotBeDelayed(error)) {
       if (limit >= 0 || hasAttempt(message, DEFAULT_MAX_RECONSUME_TIMES, 'next')) throw error
       return sendReference(context, message, { ...retry, delayLevel: DEAD_LETTER }, signal)
@@ -138,6 +175,8 @@ export async function sendMessageBack(
  * too large, the broker is asked to use its own record.
  */
 export async function sendCopyOrReference(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
+  // A copy could go to another broker, which knows nothing of the first.
+  if (awaitsConfirmation(message)) return sendReference(context, message, retry)
   try {
     await sendCopy(context, message, retry)
   } catch (error) {
@@ -153,23 +192,32 @@ async function isLastAttempt({ retryLimit }: SendBackContext, message: MessageEx
 }
 
 /** Identifies the message by its commit log offset, so that its body is not sent. */
-async function sendReference(
+function sendReference(
+  context: SendBackContext,
+  message: MessageExt,
+  retry: Retry,
+  signal?: AbortSignal
+): Promise<void> {
+  const isPassing = (): boolean => awaitsConfirmation(message) && signal?.aborted !== true
+  return repeatWhile(isPassing, TIMEOUT_MS, () => requestSendBack(context, message, retry, signal))
+}
+
+async function requestSendBack(
   { instance, config }: SendBackContext,
   message: MessageExt,
   { delayLevel, delayMs, failure }: Retry,
   signal?: AbortSignal
 ): Promise<void> {
-  const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
   const maxReconsumeTimes = limitToSend({ instance, config }, message)
   const retry = { delayLevel, delayMs, maxReconsumeTimes, failure: failure && encodeFailure(failure) }
   const limits = idleTimeout(TIMEOUT_MS, signal)
-  await once(message, (copyId, retryAge) =>
+  await once({ instance, config }, message, (copyId, retryAge) =>
     instance.brokerApi.consumerSendMessageBack(
-      address,
+      instance.requireMaster(message.brokerName),
       config.consumerGroup,
       stored,
-      { ...retry, copyId, retryAge },
+      { ...retry, copyId, retryAge, storeId: instance.routes.storeId(message.brokerName) },
       limits
     )
   )
@@ -203,7 +251,7 @@ async function sendCopy(context: SendBackContext, message: MessageExt, retry: Re
   const isOwnLetter = wireTopic(config, message) === deadLetterTopicOf(config.consumerGroup)
   if (isOwnLetter && (await isLastAttempt(context, message, retry))) return
   const copy = copyOf(context, message, retry)
-  await once(message, (copyId, retryAgeMs) =>
+  await once(context, message, (copyId, retryAgeMs) =>
     instance.innerProducer.send(retryTopic, { ...copy, copyId, retryAgeMs }, { brokerName: message.brokerName })
   )
 }

@@ -2,7 +2,6 @@ import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { outcomeOfError } from '../../client/send/outcome.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
-import type { RocketMQError } from '../../errors.js'
 import { BrokerError, ClientStateError, InvalidArgumentError, asRocketMQError, firstOf, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { ResponseCode } from '../../remoting/request-code.js'
@@ -54,6 +53,8 @@ class Lease {
   expiresAtMs: number
   /** The change in flight, which later requests wait for because it replaces the checkpoint. Never rejects. */
   changing: Promise<void> | undefined
+  /** Set after the response to a change was lost. It has the checkpoint after that change, if that is known. */
+  doubt: { readonly successor: Checkpoint | undefined } | undefined
   state: 'open' | 'expired' | 'acknowledged' | 'postponed' = 'open'
 
   constructor(message: MessageExt, checkpoint: Checkpoint, nowMs: number, transitMs: number) {
@@ -194,7 +195,7 @@ export class Leases {
     // Its checkpoint is now that of the retry, which an acknowledgement would cancel.
     if (lease.state === 'postponed') checkOpen(message, lease)
     if (lease.state === 'open') lease.state = timers.now() < lease.expiresAtMs ? 'acknowledged' : 'expired'
-    const sent = this.#acks.add(lease.checkpoint, lease.offset)
+    const sent = this.#addAck(lease)
     if (sent !== this.#lastAck) this.#track((this.#lastAck = sent))
     try {
       if ((await sent).includes(lease.checkpoint)) lease.state = 'expired'
@@ -226,8 +227,10 @@ export class Leases {
       await this.#change(message, lease, change, isHeld ? 'repeated' : 'once').catch((error: unknown) => {
         // The member would otherwise retry the message itself, although it was deleted with its topic.
         const isDeleted = error instanceof BrokerError && error.responseCode === ResponseCode.TOPIC_NOT_EXIST
-        if (!isHeld || !isDeleted) throw error
-        this.#report(error, `scheduling the retry of ${message.toString()}`)
+        // The broker redelivers it whether or not it has got the request, so a retry here would be a second one.
+        const isLeftToBroker = lease.doubt !== undefined && lease.checkpoint.liteTopic === undefined
+        if (!isHeld || !(isDeleted || isLeftToBroker)) throw error
+        this.#report(toError(error), `scheduling the retry of ${message.toString()}`)
       })
       lease.state = 'postponed'
     }
@@ -271,8 +274,15 @@ export class Leases {
   }
 
   #ack(lease: Lease): Promise<Checkpoint[]> {
-    if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset, lease.expiresAtMs)
+    if (lease.changing === undefined) return this.#addAck(lease, lease.expiresAtMs)
     return lease.changing.then(() => this.#ack(lease))
+  }
+
+  /** After a lost response the message has one of two checkpoints, and the broker ignores the other. */
+  #addAck({ checkpoint, offset, doubt }: Lease, leaseEndMs = 0): Promise<Checkpoint[]> {
+    const sent = this.#acks.add(checkpoint, offset, leaseEndMs)
+    if (doubt?.successor === undefined) return sent
+    return Promise.all([sent, this.#acks.add(doubt.successor, offset, leaseEndMs)]).then(([expired]) => expired)
   }
 
   /** @param sent `once` if the caller tries again by itself */
@@ -288,10 +298,9 @@ export class Leases {
       let sentMs = 0
       const send = (): Promise<Checkpoint> => {
         sentMs = timers.now()
-        return this.#requests.changeInvisibleTime(lease.checkpoint, lease.offset, change)
+        return this.#sendChange(lease, change)
       }
-      const mayRepeat = (error: RocketMQError): boolean => mayRepeatChange(lease, error)
-      const request = { send, mayRepeat, leaseEndMs: lease.expiresAtMs }
+      const request = { send, mayRepeat: () => mayRepeatChange(lease), leaseEndMs: lease.expiresAtMs }
       lease.checkpoint = await (sent === 'once' ? send() : this.#repeater.run(request))
       lease.sinceMs = timers.now()
       lease.expiresAtMs = sentMs + change.invisibleTimeMs
@@ -301,6 +310,20 @@ export class Leases {
     })
     lease.changing = changing
     return changed
+  }
+
+  async #sendChange(lease: Lease, change: Change): Promise<Checkpoint> {
+    const { checkpoint, offset } = lease
+    const successor = lease.doubt?.successor ?? this.#requests.successorOf(checkpoint, offset)
+    try {
+      const sent = successor === undefined ? change : { ...change, isRepeatable: true }
+      const changed = await this.#requests.changeInvisibleTime(checkpoint, offset, sent)
+      lease.doubt = undefined
+      return changed
+    } catch (error) {
+      if (outcomeOfError(asRocketMQError(error)) === 'unknown') lease.doubt = { successor }
+      throw error
+    }
   }
 
   /** @param doing the operation under which a failure is reported; without it the caller handles the failure */
@@ -323,12 +346,13 @@ function releaseOf({ reconsumeTimes }: MessageExt, { checkpoint, usedAttempts }:
 }
 
 /**
- * A change keeps the handle of a lite topic's message. Any other message gets a new one, so a broker that got the
- * change twice, or after the lease, would deliver the message twice.
+ * A change keeps the handle of a lite topic's message. Any other message gets a new one, so Apache's broker would
+ * deliver the message twice if it got the change twice, or after the lease.
  */
-function mayRepeatChange({ checkpoint, expiresAtMs }: Lease, error: RocketMQError): boolean {
+function mayRepeatChange({ checkpoint, expiresAtMs, doubt }: Lease): boolean {
   if (checkpoint.liteTopic !== undefined) return true
-  return outcomeOfError(error) !== 'unknown' && timers.now() + RETRY_INTERVAL_MS < expiresAtMs
+  if (doubt !== undefined && doubt.successor === undefined) return false
+  return timers.now() + RETRY_INTERVAL_MS < expiresAtMs
 }
 
 /** A renewal may have reached the broker in time although its response is still in flight. */

@@ -8,6 +8,7 @@ import { encodeFailure } from '../../message/failure.js'
 import { RETRY_PREFIX, retryTopicOf } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
+import { MASTER_ID } from '../../route/topic-route-data.js'
 import { capabilitiesOf } from '../../remoting/capabilities.js'
 
 /** The most messages that a broker returns for one request. */
@@ -54,6 +55,8 @@ export interface Change {
   readonly failed?: boolean
   /** Stored with the redelivered message. Apache's broker ignores this and `failed`. */
   readonly failure?: MessageFailure | undefined
+  /** It may be sent again after a lost response. See {@link PopRequests.successorOf}. */
+  readonly isRepeatable?: boolean
 }
 
 export interface PopRequest {
@@ -230,7 +233,8 @@ export class PopRequests {
       usedAttempts,
       handsBack,
       ...(renews && { renews }),
-      ...(failed && { failed })
+      ...(failed && { failed }),
+      ...(change.isRepeatable && { repeatable: true })
     }
     const limits = this.#instance.waitOptions()
     const response = await this.#instance.brokerApi.invoke(
@@ -239,7 +243,19 @@ export class PopRequests {
       fields,
       limits
     )
-    return { ...old, startOffset: offset, ...timesOf(response, brokerName) }
+    const startOffset = old.liteTopic === undefined ? offset : old.startOffset
+    return { ...old, startOffset, ...timesOf(response, brokerName) }
+  }
+
+  /**
+   * The checkpoint that a repeatable change gives a message, even if its response is lost. Undefined if the change
+   * keeps the checkpoint, or if the broker knows no such changes.
+   */
+  successorOf(old: PopCheckpoint, offset: number): PopCheckpoint | undefined {
+    const { routes, features } = this.#instance
+    const broker = features.latest(routes.findBroker(old.brokerName, MASTER_ID)?.address ?? '')
+    if (broker?.repeatsChanges !== true || old.reviveQueueId === ORDERLY_REVIVE_QUEUE) return undefined
+    return { ...old, startOffset: offset, popTime: old.popTime + 1 }
   }
 
   /** The header fields that identify one delivery of a message. */

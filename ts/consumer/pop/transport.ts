@@ -31,6 +31,8 @@ export interface Settling {
   ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<Checkpoint[]>
   /** Returns the checkpoint that replaces the given one for this message. */
   changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint>
+  /** See {@link PopRequests.successorOf}. */
+  successorOf(old: Checkpoint, offset: number): Checkpoint | undefined
 }
 
 /** A group's sessions with proxies, by address. */
@@ -101,6 +103,10 @@ export class PopTransport implements Settling {
   async changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint> {
     if (!isOfProxy(old)) return this.#remoting.changeInvisibleTime(old, offset, change)
     return (await this.#proxyOf(old.brokerName)).changeInvisibleTime(old, offset, change)
+  }
+
+  successorOf(old: Checkpoint, offset: number): Checkpoint | undefined {
+    return isOfProxy(old) ? undefined : this.#remoting.successorOf(old, offset)
   }
 
   /** Has the proxy make a dead letter, without a reason. The delivery still has to be acknowledged. */

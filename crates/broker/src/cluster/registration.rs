@@ -14,7 +14,9 @@ use rocketmq_broker_core::meta::topic::topic_sys_flag;
 use rocketmq_broker_core::meta::topics::TopicChanges;
 use rocketmq_broker_core::meta::unpublished::ChangeFeed;
 use rocketmq_broker_core::ops::offload::{self, Lane};
-use rocketmq_codec::body::{DataVersion, KVTable, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper, perm};
+use rocketmq_codec::body::{
+    DataVersion, KVTable, RegisterBrokerBody, STORE_SCHEME, TopicConfig, TopicConfigSerializeWrapper, perm,
+};
 use rocketmq_codec::header::{
     QueryDataVersionRequestHeader, RegisterBrokerRequestHeader, UnRegisterBrokerRequestHeader,
 };
@@ -27,6 +29,7 @@ use tokio::task::JoinSet;
 
 use super::replica_groups;
 use super::route_waiters::RouteWaiters;
+use crate::store_id::StoreId;
 
 /// How long the acknowledgement of a message waits for the route of its new topic. Sends time out after 3 s by default.
 const SEND_PATIENCE: Duration = Duration::from_millis(750);
@@ -95,6 +98,7 @@ pub(crate) struct Registrar {
     broker_addr: String,
     /// Registered as its first filter server.
     grpc_advertisement: Option<String>,
+    store_id: Arc<StoreId>,
     client: Arc<Client>,
     clock: Arc<dyn Clock>,
     /// By the address of the name server.
@@ -110,6 +114,7 @@ impl Registrar {
         client: Arc<Client>,
         clock: Arc<dyn Clock>,
         grpc_advertisement: Option<String>,
+        store_id: Arc<StoreId>,
     ) -> Arc<Self> {
         let progress = watch::Sender::new(
             meta.config().namesrv_addrs.iter().map(|address| (address.clone(), Progress::default())).collect(),
@@ -117,6 +122,7 @@ impl Registrar {
         Arc::new(Self {
             broker_addr: meta.advertised().address(),
             grpc_advertisement,
+            store_id,
             core,
             meta,
             client,
@@ -274,6 +280,7 @@ impl Registrar {
                 .iter()
                 .cloned()
                 .chain(replica_groups::advertisement(&self.meta.config()))
+                .chain(self.store_id.get().map(|id| format!("{STORE_SCHEME}{id}")))
                 .collect(),
             topic_config_serialize_wrapper: TopicConfigSerializeWrapper {
                 data_version: data_version.clone(),

@@ -47,6 +47,10 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         frame.header(&response);
         frame.ext_bool("keepsClaims", true);
         frame.ext_bool("checksHandles", true);
+        frame.ext_bool("repeatsChanges", true);
+        if let Some(id) = front.store_id.get() {
+            frame.ext_str("storeId", id);
+        }
         if config.wire_compression {
             frame.ext_bool("wireCompression", true);
         }

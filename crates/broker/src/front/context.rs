@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ use crate::cluster::state::ClusterState;
 use crate::identity::Identity;
 use crate::outgoing::Outgoing;
 use crate::security::Certificates;
+use crate::store_id::StoreId;
 
 /// Each check in flight has requests at all controllers.
 pub(super) const MAX_READINESS_CHECKS: usize = 16;
@@ -55,9 +57,15 @@ pub(crate) struct Front {
     /// Weak, because it owns the event loops whose connections own this front end.
     pub(crate) name_server_client: Weak<Client>,
     pub(super) readiness_checks: Arc<Semaphore>,
+    /// Each send is compared with it, which must not cost a copy of the settings.
+    pub(super) broker_name: String,
+    pub(super) store_id: Arc<StoreId>,
+    /// The broker is stopping, and still serves what its clients have in flight.
+    pub(crate) is_draining: AtomicBool,
 }
 
 impl Front {
+    #[expect(clippy::too_many_arguments, reason = "it only wires the parts together")]
     pub(crate) fn new(
         core: Arc<Core>,
         state: Arc<ClusterState>,
@@ -66,11 +74,15 @@ impl Front {
         master: Arc<MasterLocation>,
         outgoing: Outgoing,
         certificates: Certificates,
+        store_id: Arc<StoreId>,
     ) -> Arc<Self> {
         let client_calls = Arc::new(ClientCalls::new(core.connection_clock()));
         let refused_oneways = Arc::new(RefusedOneways::new(core.config().events.clone()));
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
+            broker_name: core.config().broker_name.clone(),
+            store_id,
+            is_draining: AtomicBool::new(false),
             core,
             access: Arc::clone(&state.access),
             state,
@@ -87,6 +99,12 @@ impl Front {
             name_server_client,
             readiness_checks: Arc::new(Semaphore::new(MAX_READINESS_CHECKS)),
         })
+    }
+
+    /// Whether the broker is stopping, and its connections have had their time to drain.
+    #[inline]
+    pub(super) fn is_closing(&self) -> bool {
+        self.core.is_stopping() && !self.is_draining.load(Ordering::SeqCst)
     }
 }
 

@@ -23,6 +23,9 @@ pub(super) fn note_client(
     is_local: bool,
 ) {
     if request.language == language_code::NODE_JS {
+        if !connection.is_forwarded() {
+            connection.note_leaves_on_request();
+        }
         return;
     }
     if session.poller.is_none() && !connection.is_forwarded() {

@@ -40,7 +40,7 @@ pub(super) fn routing(
     // The master may also be of a release that has no shared frames, and cannot check a session proof.
     let is_from_our_client = request.language == language_code::NODE_JS && !request.is_oneway();
     let follows_masters = is_from_our_client || request.code == request_code::SEND_MESSAGES;
-    if front.core.is_stopping() || follows_masters && place != Place::Changing {
+    if front.is_closing() || follows_masters && place != Place::Changing {
         return Routing::Local;
     }
     if let Some(link) = &session.link {

@@ -107,14 +107,28 @@ fn has_session_proof(connection: &Connection, request: &Command<'_>, key: &Signe
     connection.channel_binding().is_some_and(|binding| key.verify_proof(proof, binding.as_bytes()))
 }
 
-fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
-    let row = row.ok_or_else(|| Refusal::not_supported(call.request.code))?;
-    if matches!(row.class, Class::Send | Class::Data) && call.core.is_stopping() {
+#[cold]
+fn check_while_stopping(Call { front, core, request, .. }: &Call<'_>, row: &Row) -> Handled {
+    if !front.is_closing() && !row.delivers {
+        return Ok(());
+    }
+    let config = core.config();
+    // Its sender would never learn of a refusal. A replica cannot store it, because it has passed its role on.
+    let is_stored = row.class == Class::Send && request.is_oneway() && !config.replication.is_enabled();
+    if matches!(row.class, Class::Send | Class::Data) && !is_stored {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }
     // The next master would not learn of a commit any more, so the client has to take it there.
-    if row.is_forwarded && row.needs_role && call.core.is_stopping() && call.core.config().replication.controller_mode {
-        return Err(call.core.not_master());
+    if row.is_forwarded && row.needs_role && config.replication.controller_mode {
+        return Err(core.not_master());
+    }
+    Ok(())
+}
+
+fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
+    let row = row.ok_or_else(|| Refusal::not_supported(call.request.code))?;
+    if call.core.is_stopping() {
+        check_while_stopping(&call, row)?;
     }
     if let Some(guard) = row.guard {
         guard(&call)?;

@@ -1,5 +1,6 @@
 //! The remoting front end: decodes requests, calls the core and encodes the responses. One file for each family of requests.
 
+mod addressee;
 mod admin_groups;
 mod admin_offsets;
 mod admin_quotas;

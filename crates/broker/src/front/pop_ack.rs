@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::ack::Purpose;
 use rocketmq_broker_core::ops::lite::ack::{Attempts, GroupTopic, HandBack};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_broker_core::ops::{ack, lite};
@@ -111,11 +112,16 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
             let renewed_by = (fields.renews == Some(true)).then_some(&*channel);
             lite::ack::change_invisible_time(core, place, &handle, invisible_time, attempts, renewed_by)
         }
-        _ if fields.failure.is_some() || fields.failed == Some(true) => {
-            ack::retry_after(core, group, topic, &handle, invisible_time, fields.failure.as_deref())
+        None => {
+            let purpose = if fields.failure.is_some() || fields.failed == Some(true) {
+                Purpose::Failure(fields.failure.as_deref())
+            } else if fields.renews == Some(true) {
+                Purpose::Renewal(&channel)
+            } else {
+                Purpose::Change { suspend: fields.suspend }
+            };
+            ack::change_for(core, group, topic, &handle, invisible_time, purpose, fields.repeatable == Some(true))
         }
-        _ if fields.renews == Some(true) => ack::renew(core, group, topic, &handle, invisible_time, &channel),
-        _ => ack::change_invisible_time(core, group, topic, &handle, invisible_time, fields.suspend),
     }?;
     let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = renewed;
     let response = ChangeInvisibleTimeResponseHeader { pop_time, invisible_time, revive_qid: revive_queue_id };

@@ -21,6 +21,7 @@ use rocketmq_codec::{Command, FrameWriter, Head, Refusal, Waits, request_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, answer, field, header};
 
+use super::addressee;
 use super::context::{Call, Front, PendingSend, ReplyTo, Session};
 use super::deferred::{acknowledge, acknowledge_at, send_when_acknowledged};
 use super::send_reply::Replies;
@@ -32,7 +33,8 @@ const VERSION_MAX_RECONSUME_TIMES: i32 = 121;
 pub(super) fn send_header<'a>(request: &'a Command<'_>) -> Result<SendMessageRequestHeaderV2<'a>, Refusal> {
     let mut fields: SendMessageRequestHeaderV2<'_> = match request.code {
         request_code::SEND_MESSAGE | request_code::SEND_REPLY_MESSAGE => {
-            header::<SendMessageRequestHeader<'_>>(request)?.into()
+            let long = header::<SendMessageRequestHeader<'_>>(request)?;
+            SendMessageRequestHeaderV2 { broker_name: request.ext.get("bname").map(Into::into), ..long.into() }
         }
         _ => header(request)?,
     };
@@ -72,6 +74,7 @@ pub(super) fn send_request<'a>(
 pub(super) fn send_message(mut call: Call<'_>) -> Handled {
     let request = call.request;
     let header = send_header(request)?;
+    addressee::check(&call, header.broker_name.as_deref(), header.store_id.as_deref())?;
     if let Some(age_ms) = header.retry_age
         && !prepare_retry(call.core, age_ms.unsigned_abs())?
     {
@@ -200,6 +203,8 @@ pub(super) fn store_batch(
 
 pub(super) fn consumer_send_msg_back(call: Call<'_>) -> Handled {
     let mut back: ConsumerSendMsgBackRequestHeader<'_> = header(call.request)?;
+    // It names its message by a position, at which this broker has another one.
+    addressee::check(&call, call.request.ext.get("bname"), call.request.ext.get("storeId"))?;
     back.max_reconsume_times.take_if(|_| call.request.version < VERSION_MAX_RECONSUME_TIMES);
     if let Some(age_ms) = back.retry_age
         && !prepare_retry(call.core, age_ms.unsigned_abs())?

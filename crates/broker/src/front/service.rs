@@ -38,6 +38,10 @@ impl Service for Front {
                 self.client_calls.answered(connection, request);
                 continue;
             }
+            // Its client will send it again, so it must have no effect.
+            if connection.is_half_closed() && !request.is_oneway() {
+                continue;
+            }
             let row = row_of(request);
             let is_send = row.as_ref().is_some_and(|row| row.class == Class::Send);
             // Any other request sees what was sent before it.

@@ -15,6 +15,7 @@ use rocketmq_codec::message::sends::{Entries, Entry};
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, header};
 
+use super::addressee;
 use super::context::{Call, ReplyTo};
 use super::denial::refusal;
 use super::permission::visit_destination;
@@ -34,6 +35,7 @@ pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
         return Err(Refusal::new(response_code::INVALID_PARAMETER, "sends that share a frame cannot be one-way"));
     }
     let common: SendMessagesRequestHeader<'_> = header(request)?;
+    addressee::check(&call, common.broker_name.as_deref(), common.store_id.as_deref())?;
     let mut entries =
         Entries::new(request.body).map_err(|error| Refusal::new(response_code::MESSAGE_ILLEGAL, error.to_string()))?;
     let first = call.session.blocked_entry.take().unwrap_or(0);

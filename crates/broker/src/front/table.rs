@@ -28,9 +28,9 @@ use super::{
 /// How the gate and the batching treat a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Class {
-    /// Joins the batch of its socket read. Refused during a shutdown.
+    /// Joins the batch of its socket read. Refused once the connections of a stopping broker have drained.
     Send,
-    /// Moves messages. Refused during a shutdown.
+    /// Moves messages. Refused as `Send` is.
     Data,
     /// Served until the connection closes, so that clients can commit offsets and leave.
     Control,
@@ -59,6 +59,8 @@ pub(super) struct Row {
     pub(super) is_between_nodes: bool,
     /// Whether a slave passes it on to its master. Without one it refuses those that need it, and serves the others.
     pub(super) is_forwarded: bool,
+    /// Whether it hands out messages, or waits for them. A shutdown refuses it from the start.
+    pub(super) delivers: bool,
     /// Without one it is served on its event loop.
     place: Option<Place>,
 }
@@ -77,12 +79,17 @@ impl Row {
             needs_cluster_state: true,
             is_between_nodes: false,
             is_forwarded: matches!(class, Class::Send | Class::Data),
+            delivers: false,
             place: (class == Class::Change).then_some(CHANGES),
         }
     }
 
     fn for_any_replica(self) -> Self {
         Self { needs_master: false, is_forwarded: false, ..self }
+    }
+
+    fn delivering(self) -> Self {
+        Self { delivers: true, ..self }
     }
 
     fn needing_master(self) -> Self {
@@ -202,9 +209,11 @@ fn row_of_code(code: i32) -> Option<Row> {
         }
         // Its handler checks the permission of each entry.
         SEND_MESSAGES => row(Send, PUB, &[], super::shared_send::send_messages),
-        PULL_MESSAGE | LITE_PULL_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pull::pull_message).for_any_replica(),
-        READ_MESSAGES => row(Data, SUB, &[TOPIC], pull::pull_message),
-        POP_LITE_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], lite::pop_lite_message),
+        PULL_MESSAGE | LITE_PULL_MESSAGE => {
+            row(Data, SUB, &[TOPIC, CONSUMERS], pull::pull_message).for_any_replica().delivering()
+        }
+        READ_MESSAGES => row(Data, SUB, &[TOPIC], pull::pull_message).delivering(),
+        POP_LITE_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], lite::pop_lite_message).delivering(),
         LITE_SUBSCRIPTION_CTL => row(Data, SUB, &[Each(lite_subscriptions)], lite::lite_subscription_ctl).on(by_size),
         GET_BROKER_LITE_INFO => row(Control, GET, &[Cluster], lite::get_broker_lite_info).on(BACKLOGS),
         GET_PARENT_TOPIC_INFO => row(Control, GET, &[TOPIC], lite::get_parent_topic_info).on(QUERIES),
@@ -215,9 +224,9 @@ fn row_of_code(code: i32) -> Option<Row> {
         }
         TRIGGER_LITE_DISPATCH => row(Change, UPDATE, &[GROUP], lite::trigger_lite_dispatch),
         LIST_LITE_TOPICS => row(Control, GET, &[TOPIC, OptionalGroup("group")], lite::list_lite_topics).on(BACKLOGS),
-        POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message),
+        POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message).delivering(),
         PEEK_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::peek_message).on(BACKLOGS),
-        NOTIFICATION => row(Data, SUB, &[TOPIC, CONSUMERS], pop::notification),
+        NOTIFICATION => row(Data, SUB, &[TOPIC, CONSUMERS], pop::notification).delivering(),
         POLLING_INFO => row(Data, SUB, &[TOPIC, CONSUMERS], pop::polling_info),
         ACK_MESSAGE => row(Data, SUB, &[Each(acked_topic)], pop_ack::ack_message),
         BATCH_ACK_MESSAGE => row(Data, SUB, &[Each(batch_acks)], pop_ack::batch_ack_message),

@@ -192,7 +192,7 @@ fn change_here(call: &Call, request: &ChangeInvisibleDurationRequest) -> Outcome
         // A push consumer leaves renewals to the broker, so it changes the time only to delay a retry.
         let has_failed = in_flight.is_leased(&request.receipt_handle) && !request.suspend();
         in_flight.settle(&request.receipt_handle, |handle| match has_failed {
-            true => ack::retry_after(core, group, topic, handle, ms, None),
+            true => ack::change_for(core, group, topic, handle, ms, ack::Purpose::Failure(None), false),
             false => ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),
         })
     })?;

@@ -11,6 +11,8 @@ use super::TopicQueueMappingInfo;
 pub const MASTER_ID: i64 = 0;
 /// An extension: an entry among a broker's filter servers that begins with this names a replica group of its node.
 pub const REPLICA_GROUP_SCHEME: &str = "group://";
+/// An extension: the entry with this prefix has the id of the broker's data, which sends name as `storeId`.
+pub const STORE_SCHEME: &str = "store://";
 /// Marks the entry of a list of filter servers that is the address of the broker's gRPC port.
 pub const GRPC_SCHEME: &str = "grpc://";
 /// After this absence, a master has no place among a topic's queues (`ts/client/absent-masters.ts`).

@@ -139,6 +139,8 @@ headers! {
         used_attempts: Option<i32> = "usedAttempts",
         /// The member gives back this message of a lite topic, and the later ones of its batch. An extension too.
         hands_back: Option<bool> = "handsBack",
+        /// The client may send this change again if it gets no response. An extension too.
+        repeatable: Option<bool> = "repeatable",
     }
 
     /// Response header of 200053, `ChangeInvisibleTimeResponseHeader.java`: the fields of the new handle.

@@ -66,6 +66,8 @@ headers! {
         batch: Option<bool> = "m",
         /// The broker the message is for, by name.
         broker_name: Option<Cow<'a, str>> = "n",
+        /// An extension: the id of that broker's data, by the client's route.
+        store_id: Option<Cow<'a, str>> = "storeId",
         /// An extension: an earlier attempt may have arrived, at most this many milliseconds before.
         retry_age: Option<i64> = "retryAge",
         /// An extension: the same in all requests for one retry or dead letter.
@@ -91,6 +93,8 @@ headers! {
         unit_mode: bool = "k" or false,
         /// The broker the messages are for, by name.
         broker_name: Option<Cow<'a, str>> = "n",
+        /// As in [`SendMessageRequestHeaderV2`].
+        store_id: Option<Cow<'a, str>> = "storeId",
         /// As in [`SendMessageRequestHeaderV2`].
         timeout: Option<i64> = "timeout",
         /// As in [`SendMessageRequestHeaderV2`].
@@ -178,6 +182,7 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             max_reconsume_times: long.max_reconsume_times,
             batch: long.batch,
             broker_name: None,
+            store_id: None,
             retry_age: None,
             copy_id: None,
             series: None,

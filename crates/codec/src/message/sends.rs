@@ -99,6 +99,7 @@ impl Entry<'_> {
             max_reconsume_times: None,
             batch: Some(self.is_batch),
             broker_name: common.broker_name.as_deref().map(Cow::Borrowed),
+            store_id: common.store_id.as_deref().map(Cow::Borrowed),
             retry_age: None,
             copy_id: None,
             series: self.series,

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use rocketmq_env::sleep;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -91,6 +92,11 @@ impl Connection {
             let finishing = self.finishing.load(Ordering::Acquire);
             // Back-pressure: a peer that does not read its responses gets no more requests served.
             let interest = match waiting {
+                _ if self.is_half_closed() => Interest::READABLE,
+                0 if finishing && limits.half_closes && self.is_busy() => {
+                    self.half_close(stream);
+                    continue;
+                }
                 0 if finishing => return Ok(()),
                 0 if !self.wants_room.load(Ordering::Acquire) => Interest::READABLE,
                 n if finishing || n > limits.max_outbound_bytes || self.exceeds_share() => Interest::WRITABLE,
@@ -121,6 +127,7 @@ impl Connection {
             has_backlog = burst.has_backlog();
             let (consumed, deferral, mut error) = burst.finish();
             input.consume(consumed);
+            self.note_read(!input.unread().is_empty());
             // The mark has ended the burst as a malformed frame.
             if error.is_some() && self.allows_compression() && input.start_inflating() {
                 error = None;
@@ -180,6 +187,9 @@ impl Connection {
             biased;
             () = self.changed.notified() => return Ok(false),
             ready = stream.ready(interest) => ready,
+            () = async { sleep(&self.clock, self.quiet_time()).await }, if self.is_half_closed() => {
+                return Err(CloseKind::Normal.because("the server is shutting down"));
+            }
         };
         let ready = ready.map_err(|error| CloseKind::IoError.because(format!("socket failed: {error}")))?;
         if interest.is_writable() && ready.is_writable() {

@@ -4,6 +4,7 @@ mod accepted;
 mod binding;
 mod coalesce;
 mod compress;
+mod drain;
 mod drive;
 mod linger;
 mod share;
@@ -46,11 +47,19 @@ pub struct Limits {
     /// How long the event loop busy-polls after a small read; waking a sleeping thread takes about as long. Other
     /// connections are served meanwhile. Default 0.
     pub busy_poll: Duration,
+    /// Whether a busy connection that is [finished](Connection::finish) is only
+    /// [half closed](Connection::is_half_closed), and served until its peer closes it or is quiet. Default false.
+    pub half_closes: bool,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { max_frame_bytes: MAX_FRAME_BYTES, max_outbound_bytes: 4 * 1024 * 1024, busy_poll: Duration::ZERO }
+        Self {
+            max_frame_bytes: MAX_FRAME_BYTES,
+            max_outbound_bytes: 4 * 1024 * 1024,
+            busy_poll: Duration::ZERO,
+            half_closes: false,
+        }
     }
 }
 
@@ -188,6 +197,10 @@ pub struct Connection {
     closed: Arc<AtomicBool>,
     /// Close once the queued bytes are written.
     finishing: AtomicBool,
+    leaves_on_request: AtomicBool,
+    was_sent_away: AtomicBool,
+    is_half_closed: AtomicBool,
+    is_sending: AtomicBool,
     close_reason: Mutex<Option<CloseReason>>,
     clock: Arc<dyn Clock>,
     last_read_ms: AtomicU64,
@@ -225,6 +238,10 @@ impl Connection {
             changed: Notify::new(),
             closed: Arc::default(),
             finishing: AtomicBool::new(false),
+            leaves_on_request: AtomicBool::new(false),
+            was_sent_away: AtomicBool::new(false),
+            is_half_closed: AtomicBool::new(false),
+            is_sending: AtomicBool::new(false),
             close_reason: Mutex::new(None),
             clock,
             last_read_ms: AtomicU64::new(now),
@@ -323,7 +340,7 @@ impl Connection {
 
     /// As [`send`](Connection::send), for frames that lie in two places. The first part is empty only if both are.
     pub(crate) fn send_parts(&self, parts: [&[u8]; 2]) {
-        if parts[0].is_empty() || !self.is_open() {
+        if parts[0].is_empty() || !self.is_open() || self.is_half_closed() {
             return;
         }
         if let Some(outbound) = self.queue_if_compressed(self.outbound.lock(), parts) {
@@ -426,7 +443,7 @@ impl Connection {
     }
 
     /// Reads nothing more and closes the connection once the peer has taken all replies, those to the burst being served
-    /// included.
+    /// included. See also [`Limits::half_closes`].
     pub fn finish(&self) {
         self.finishing.store(true, Ordering::Release);
         self.changed.notify_one();

@@ -157,6 +157,10 @@ impl Kernel {
         Ok(bytes)
     }
 
+    pub(super) fn end_writing(&mut self, fd: Fd) {
+        self.transmit(fd, Packet::End);
+    }
+
     pub(crate) fn close(&mut self, fd: Fd) {
         let file = self.network.file(fd);
         (file.owner, file.watcher) = (None, None);

@@ -93,6 +93,12 @@ replace! {
         received.inspect(|bytes| buffer.copy_from(bytes.as_ptr(), bytes.len())).map(|bytes| bytes.len() as isize)
     }
 
+    fn shutdown(fd: Fd, how: c_int) -> c_int [fd >= FIRST_FD] {
+        assert_eq!(how, libc::SHUT_WR, "only the end of writing is simulated");
+        with(|kernel| kernel.end_writing(fd));
+        Ok(0)
+    }
+
     fn close(fd: Fd) -> c_int [fd >= FIRST_FD] {
         with(|kernel| kernel.close(fd));
         Ok(0)

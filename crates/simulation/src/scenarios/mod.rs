@@ -40,6 +40,8 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("delayed-twins", planned_stops::twins),
     ("crash-after-delivery", planned_stops::crash_after_delivery),
     ("crash-after-purge", planned_stops::crash_after_purge),
+    ("crash-on-full-disk", planned_stops::crash_on_full_disk),
+    ("restarts-within-leases", planned_stops::restarts_within_leases),
     ("drifted-clocks", clocks::drifted),
     ("drain-with-drifted-clocks", clocks::drain_with_drifted),
     ("disputed-clocks", clocks::disputed),

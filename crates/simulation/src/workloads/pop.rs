@@ -32,6 +32,8 @@ struct Pop {
     /// For each queue, the offset after the last one that was delivered.
     next_offsets: [i64; 2],
     running: Vec<Lease>,
+    /// These have failed, and the response to that counts as lost.
+    unconfirmed: Vec<Lease>,
 }
 
 /// A popped message.
@@ -50,7 +52,7 @@ impl Lease {
         Self { name, handle, queue_id: record.queue_id, offset: record.queue_offset, until_ms }
     }
 
-    fn request(&self, client: &mut Client, code: i32) -> Attempt {
+    fn request(&self, client: &mut Client, code: i32, is_repeatable_failure: bool) -> Attempt {
         let is_retry = self.handle.split(' ').nth(4) != Some("0");
         let fields: &Fields<'_> = &[
             ("consumerGroup", &GROUP),
@@ -59,6 +61,8 @@ impl Lease {
             ("offset", &self.offset),
             ("extraInfo", &self.handle),
             ("invisibleTime", &500),
+            ("failed", &is_repeatable_failure),
+            ("repeatable", &is_repeatable_failure),
         ];
         client.call(code, fields, &[]).map(drop)
     }
@@ -67,8 +71,17 @@ impl Lease {
 pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
     create_topic(client, TOPIC, 2, "")?;
     create_group(client)?;
-    let (ledger, (done, invisible_until_ms, next_offsets, running)) = (Ledger::new(TOPIC, 2), Default::default());
-    Ok(Box::new(Pop { ledger, is_orderly: random::one_in(4), done, invisible_until_ms, next_offsets, running }))
+    let (ledger, (done, invisible_until_ms, next_offsets, running, unconfirmed)) =
+        (Ledger::new(TOPIC, 2), Default::default());
+    Ok(Box::new(Pop {
+        ledger,
+        is_orderly: random::one_in(4),
+        done,
+        invisible_until_ms,
+        next_offsets,
+        running,
+        unconfirmed,
+    }))
 }
 
 fn create_group(client: &mut Client) -> Attempt {
@@ -109,7 +122,9 @@ impl Pop {
             if random::one_in(2) {
                 trace!("returns {}", lease.name);
                 self.invisible_until_ms.remove(&lease.name);
-                lease.request(client, CHANGE_MESSAGE_INVISIBLETIME)?;
+                let is_repeated = !self.is_orderly && random::one_in(2);
+                self.unconfirmed.extend(is_repeated.then(|| lease.clone()));
+                lease.request(client, CHANGE_MESSAGE_INVISIBLETIME, is_repeated)?;
             } else if !self.is_orderly && random::one_in(2) {
                 self.running.push(lease.clone());
             }
@@ -119,7 +134,7 @@ impl Pop {
 
     fn ack(&mut self, client: &mut Client, lease: &Lease) -> Attempt {
         self.done.insert(lease.name.clone());
-        lease.request(client, ACK_MESSAGE)?;
+        lease.request(client, ACK_MESSAGE, false)?;
         trace!("has acknowledged {}", lease.name);
         if kernel::now_ms() < lease.until_ms {
             self.invisible_until_ms.entry(lease.name.clone()).and_modify(|until_ms| *until_ms = i64::MAX);
@@ -171,6 +186,10 @@ impl Workload for Pop {
             trace!("deletes its group");
             client.call(DELETE_SUBSCRIPTIONGROUP, &[("groupName", &GROUP)], &[])?;
             return create_group(client);
+        }
+        if let Some(lease) = self.unconfirmed.pop_if(|_| random::one_in(3)) {
+            trace!("repeats the failure of {}", lease.name);
+            return lease.request(client, CHANGE_MESSAGE_INVISIBLETIME, true);
         }
         if !self.running.is_empty() && random::one_in(3) {
             return self.finish_job(client);

@@ -9,6 +9,7 @@
 //! [`carry::hand_over`].
 
 mod carry;
+mod change;
 mod in_flight;
 mod record;
 mod replay;
@@ -34,24 +35,12 @@ use crate::limits;
 use crate::pipeline::delivery::Delivery;
 use crate::pipeline::writer::{Ticket, Writer};
 use crate::services::runner::Attempt;
+pub(crate) use change::Redelivery;
 pub(crate) use in_flight::SourceName;
 use in_flight::{InFlight, PopCheckpoint};
 pub(crate) use replay::replay_pops_before;
 pub(crate) use revive::Reviver;
 use revive_log::{Records, ReviveLog};
-
-/// How a message is revived after a change of its invisible time.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Redelivery<'a> {
-    /// It does not count as an attempt.
-    pub(crate) is_suspended: bool,
-    /// Its consumer has failed, so the invisible time is the delay of a retry.
-    pub(crate) has_failed: bool,
-    /// Why its consumer failed.
-    pub(crate) failure: Option<&'a str>,
-    /// The client that will renew it again.
-    pub(crate) renewed_by: Option<&'a Arc<dyn ClientChannel>>,
-}
 
 /// A popped message that is not acknowledged.
 pub(crate) struct OpenMessage {
@@ -75,6 +64,8 @@ pub(crate) struct Taken<'a> {
 /// The handle fields of a new checkpoint, and the ticket of its write.
 pub(crate) struct Receipt {
     pub(crate) pop_time: i64,
+    /// Counted from the pop time.
+    pub(crate) invisible_time: i64,
     pub(crate) revive_queue_id: i32,
     pub(crate) ticket: Ticket,
 }
@@ -114,7 +105,7 @@ impl State {
     /// The first pop time from `earliest` on that makes the checkpoints distinct from all open ones.
     fn unused_pop_time<'a>(&self, earliest: i64, starts: impl Iterator<Item = (&'a SourceName, i64)> + Clone) -> i64 {
         let is_used = |time| starts.clone().any(|(source, start)| self.in_flight.find(source, start, time).is_some());
-        (earliest..).find(|time| !is_used(*time)).unwrap_or(earliest)
+        (earliest..=i64::MAX).find(|time| !is_used(*time)).unwrap_or(earliest)
     }
 
     fn is_open(&self, source: &SourceName, handle: &ReceiptHandle<'_>) -> bool {
@@ -209,7 +200,12 @@ impl Checkpoints {
             writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, *next_offset);
         }
         state.log.mark_offsets_moved(writer, revive_queue, &stored);
-        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(revive_queue), ticket: stored.ticket })
+        Ok(Receipt {
+            pop_time,
+            invisible_time,
+            revive_queue_id: state.log.queue_id(revive_queue),
+            ticket: stored.ticket,
+        })
     }
 
     /// Stores the copies of a group's messages before `next_offset`, and moves its offset there. A record in the same
@@ -259,45 +255,22 @@ impl Checkpoints {
 
     /// Refuses a handle that may be from before the deletion of its topic. Its offset would name a message of the new
     /// topic. If it has only expired, its message was delivered again, so the refusal loses nothing.
-    pub(crate) fn check_not_discarded(&self, source: &SourceName, handle: &ReceiptHandle<'_>) -> Result<(), Refusal> {
+    pub(crate) fn check_not_discarded(
+        &self,
+        source: &SourceName,
+        handle: &ReceiptHandle<'_>,
+        is_repeatable: bool,
+    ) -> Result<(), Refusal> {
         let state = self.lock()?;
-        let is_gone = handle.pop_time <= state.discarded_to_ms && !state.is_open(source, handle);
+        let is_open =
+            state.is_open(source, handle) || is_repeatable && state.is_open(source, &change::successor(handle));
+        let is_gone = handle.pop_time <= state.discarded_to_ms && !is_open;
         if !is_gone || !self.writer.store.was_ever_deleted(&source.topic) {
             return Ok(());
         }
         let remark =
             format!("topic {} was deleted and created again, and this message is no longer in flight", source.topic);
         Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark))
-    }
-
-    /// Moves a message to a checkpoint of its own, which is due `invisible_time` from now.
-    pub(crate) fn renew(
-        &self,
-        source: SourceName,
-        handle: &ReceiptHandle<'_>,
-        invisible_time: i64,
-        redelivery: Redelivery<'_>,
-    ) -> Result<Receipt, Refusal> {
-        let (writer, mut state) = (&*self.writer, self.lock()?);
-        if state.in_flight.find(&source, handle.start_offset, handle.pop_time).is_none() {
-            state.check_room()?;
-        }
-        // Within one millisecond the new handle could equal an older one, whose ack would then end the message.
-        let now_ms = writer.clock.now_ms();
-        let earliest = if (now_ms..now_ms + 1_000).contains(&handle.pop_time) { handle.pop_time + 1 } else { now_ms };
-        let pop_time = state.unused_pop_time(earliest, std::iter::once((&source, handle.queue_offset)));
-        let (revive_queue, due_ms) =
-            (state.log.revive_queue_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
-        let checkpoint = PopCheckpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
-            .suspended(redelivery.is_suspended)
-            .renewed_by(self.renewer(redelivery.renewed_by), invisible_time)
-            .failed(redelivery.has_failed, redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
-        let mut records = Records::new(writer);
-        // First, so that a crash between the two records duplicates the message instead of losing it.
-        records.checkpoint(&state.log, revive_queue, &checkpoint, invisible_time, None)?;
-        let ticket =
-            self.store_with_acks(&mut state, records, &[(source, *handle)], Some((revive_queue, checkpoint)))?;
-        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(revive_queue), ticket })
     }
 
     fn store_with_acks(
@@ -328,6 +301,8 @@ impl Checkpoints {
         }
         let stored = records.store()?;
         if let Some((revive_queue, checkpoint)) = added {
+            // As in a replay, a checkpoint replaces the one that has its key.
+            state.in_flight.end(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, u32::MAX);
             state.insert(revive_queue, checkpoint);
         }
         for (source, handle, bits) in ended {

@@ -20,7 +20,7 @@ use super::send::check::no_such_group;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::error::store_error;
-use crate::group::checkpoints::{Redelivery, SourceName};
+use crate::group::checkpoints::{Receipt, Redelivery, SourceName};
 use crate::group::limits::wake_limited;
 use crate::group::{Fate, Returned, retries};
 use crate::lanes::blocking::check_may_read_queue;
@@ -110,23 +110,41 @@ pub fn change_invisible_time<'a>(
     change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: suspend, ..Redelivery::default() })
 }
 
-/// As [`change_invisible_time`], for a client that still works on the message and will renew it again.
-pub fn renew<'a>(
+/// Why a consumer changes the invisible time.
+#[derive(Clone, Copy)]
+pub enum Purpose<'a> {
+    /// As in [`change_invisible_time`].
+    Change {
+        /// The redelivery does not count as an attempt.
+        suspend: bool,
+    },
+    /// This client still works on the message, and will renew it again.
+    Renewal(&'a Arc<dyn ClientChannel>),
+    /// The message has failed. Its redelivery carries the reason, and meanwhile it does not count toward the group's
+    /// limit of messages in flight. Neither holds in an orderly queue.
+    Failure(Option<&'a str>),
+}
+
+/// Changes the invisible time for any [`Purpose`]. With `is_repeatable` the same handle may be used again after a lost
+/// response, and the message is still delivered only once.
+pub fn change_for<'a>(
     core: &Core,
     group: &str,
     topic: &str,
     handle: &ReceiptHandle<'a>,
     invisible_time: i64,
-    channel: &Arc<dyn ClientChannel>,
+    purpose: Purpose<'_>,
+    is_repeatable: bool,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
-    change(
-        core,
-        group,
-        topic,
-        handle,
-        invisible_time,
-        Redelivery { renewed_by: Some(channel), ..Redelivery::default() },
-    )
+    let plain = Redelivery { is_repeatable, ..Redelivery::default() };
+    let redelivery = match purpose {
+        Purpose::Change { suspend } => Redelivery { is_suspended: suspend, ..plain },
+        Purpose::Renewal(channel) => Redelivery { renewed_by: Some(channel), ..plain },
+        Purpose::Failure(reason) => {
+            Redelivery { has_failed: true, failure: reason.filter(|reason| failure::is_valid(reason)), ..plain }
+        }
+    };
+    change(core, group, topic, handle, invisible_time, redelivery)
 }
 
 /// A round of the service behind [`hand_back`](super::pop::hold::hand_back). A message that it fails on waits out its invisible time.
@@ -160,27 +178,6 @@ fn is_in_flight(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_
     infos.batch(group, &source.topic, source.queue_id).is_some_and(|batch| batch.pop_time == handle.pop_time)
 }
 
-/// As [`change_invisible_time`], for a message that has failed. Its redelivery carries the reason, and meanwhile it does not count
-/// toward the group's limit of messages in flight. Neither holds in an orderly queue.
-pub fn retry_after<'a>(
-    core: &Core,
-    group: &str,
-    topic: &str,
-    handle: &ReceiptHandle<'a>,
-    invisible_time: i64,
-    reason: Option<&str>,
-) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
-    let failure = reason.filter(|reason| failure::is_valid(reason));
-    change(
-        core,
-        group,
-        topic,
-        handle,
-        invisible_time,
-        Redelivery { has_failed: true, failure, ..Redelivery::default() },
-    )
-}
-
 fn change<'a>(
     core: &Core,
     group: &str,
@@ -197,7 +194,7 @@ fn change<'a>(
     }
     check_invisible_time(invisible_time)?;
     core.writer.acks.check_capacity()?;
-    let source = locate_message(core, group, topic, handle)?;
+    let source = locate_message(core, group, topic, handle, redelivery.is_repeatable)?;
     core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
     if handle.is_orderly() {
         core.groups.checkpoints.check_loaded()?;
@@ -218,10 +215,10 @@ fn change<'a>(
     if redelivery.has_failed || redelivery.is_suspended {
         wake_limited(&core.writer, group);
     }
-    let (pop_time, revive_queue_id) = (receipt.pop_time, receipt.revive_queue_id);
+    let Receipt { pop_time, invisible_time, revive_queue_id, ticket } = receipt;
     let renewed =
         ReceiptHandle { start_offset: handle.queue_offset, pop_time, invisible_time, revive_queue_id, ..*handle };
-    Ok((renewed, receipt.ticket))
+    Ok((renewed, ticket))
 }
 
 /// Copies a message to the group's dead letter topic, and then acknowledges it.
@@ -239,7 +236,7 @@ pub fn dead_letter(
         lite::ack::ack(core, place, handle)?;
         return Ok(copied.and(lite::ack::record(core, group, topic)?));
     }
-    let source = locate_message(core, group, topic, handle)?;
+    let source = locate_message(core, group, topic, handle, false)?;
     check_may_read_queue(&core.store, &source.topic, source.queue_id, handle.queue_offset)?;
     // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
     let entries = core.store.entries(&source.topic, source.queue_id, handle.queue_offset, 1).map_err(store_error)?;
@@ -283,11 +280,17 @@ fn locate(
 }
 
 /// The queue of a handle whose message is to be delivered again, or copied.
-fn locate_message(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<SourceName, Refusal> {
+fn locate_message(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'_>,
+    is_repeatable: bool,
+) -> Result<SourceName, Refusal> {
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     // An orderly batch has no checkpoint.
     if !handle.is_orderly() {
-        core.groups.checkpoints.check_not_discarded(&source, handle)?;
+        core.groups.checkpoints.check_not_discarded(&source, handle, is_repeatable)?;
     }
     check_offset(&source, handle, min..max)?;
     Ok(source)
@@ -324,8 +327,8 @@ fn ack_orderly(core: &Core, source: &SourceName, handle: &ReceiptHandle<'_>) -> 
                 (next_offset, batch.pending().next().is_none())
             }
             // A crash or an earlier release lost the batch. Apache's broker moves past any offset then, and so skips
-            // unacknowledged messages.
-            None if offset == committed => (offset + 1, true),
+            // unacknowledged messages. So would a handle from before a deletion of the topic.
+            None if offset == committed && !core.store.was_ever_deleted(topic) => (offset + 1, true),
             None => return Ok(()),
         };
         core.meta.offsets.commit(group, topic, queue_id, next_offset);
