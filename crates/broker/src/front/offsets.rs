@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::queues::{Position, earliest_time, offset_at};
 use rocketmq_broker_core::ops;
 use rocketmq_broker_core::ops::clients::offsets::{Committed, Crashes, Taken};
@@ -10,7 +11,7 @@ use rocketmq_codec::header::{
     GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader, OffsetResponseHeader, SearchOffsetRequestHeader,
 };
 use rocketmq_codec::message::lite;
-use rocketmq_codec::{Command, Head, response_code};
+use rocketmq_codec::{Command, Head, language_code, response_code};
 use rocketmq_remoting::reply::{Handled, answer, header, succeed, succeed_with_header};
 use rocketmq_store::Boundary;
 
@@ -50,11 +51,18 @@ pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -
 pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
     let later = (!request.is_oneway()).then_some(|| respond_when_written(connection, request));
     let remark = match ops::clients::offsets::commit(core, &header(request)?, later)? {
+        // A slave's copy serves only while there is no master. This package's client takes the commit to the next one.
+        Committed::Stored if is_at_former_master(core, request) => return Err(core.not_master()),
         Committed::Stored => None,
         Committed::Confirming => return Ok(()),
         Committed::Ignored => Some("Offset has been previously reset"),
     };
     answer(request, out, Head { remark, ..Head::response(response_code::SUCCESS, request.opaque) }, |_| {})
+}
+
+fn is_at_former_master(core: &Core, request: &Command<'_>) -> bool {
+    let follows_masters = request.language == language_code::NODE_JS && !request.is_oneway();
+    follows_masters && !core.is_master() && core.config().replication.controller_mode
 }
 
 /// The light queue of the lite topic that a request names, or else its topic.
