@@ -100,8 +100,8 @@ export const STOP_OF_MASTERS = step(8, PLAN, async (world, { first, rolls, downM
 })
 
 /**
- * The master hands over, and an orderly member shuts down meanwhile. In a rolling restart the master then stops, and so does
- * each of its successors.
+ * The master hands over, and an orderly member shuts down meanwhile. In a rolling restart the master then stops, and
+ * so does each of its successors.
  */
 export const STOP_OF_REPLICAS = fault(4, PLAN, false, async (world, { first, rolls, downMs, ...plan }) => {
   const { replicas } = world
