@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::deletion::Deletion;
+
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
@@ -54,6 +56,14 @@ impl Absences {
             if self.since_ms.contains_key(&key) {
                 Arc::make_mut(&mut self.since_ms).remove(&key);
             }
+        }
+    }
+
+    /// A new topic or group of that name begins without an absence.
+    pub(crate) fn forget(&mut self, deletion: Deletion<'_>) {
+        let is_covered = |key: &str| key.split_once('@').is_some_and(|(topic, group)| deletion.covers(group, topic));
+        if self.since_ms.keys().any(|key| is_covered(key)) {
+            Arc::make_mut(&mut self.since_ms).retain(|key, _| !is_covered(key));
         }
     }
 

@@ -315,13 +315,13 @@ impl Holder for Meta {
             creators,
             quotas,
             consumer_filters,
+            absences,
             // The deletion begins in these.
             static_topics: _,
             groups: _,
             // `Groups` has the rules for these.
             offsets: _,
             order_infos: _,
-            absences: _,
             // It remembers the deletion for the other replica groups.
             versions: _,
             // A schedule waits for a new topic of the name.
@@ -346,6 +346,7 @@ impl Holder for Meta {
             broker_id: _,
         } = self;
         consumer_filters.forget(deletion);
+        absences.lock().forget(deletion);
         let (kind, name) = match deletion.of {
             Deleted::Topic(topic) => {
                 topics.forget_counters(topic);
