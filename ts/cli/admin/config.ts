@@ -74,7 +74,10 @@ function changesOf(words: readonly string[], { set = {} }: Options): Settings {
 
 async function run(terminal: Terminal, parts: readonly string[], options: Options): Promise<void> {
   const { nameServers } = options
-  if (parts[0] === 'unset') throw new Error(`a setting cannot be unset, only set to its default; ${SET_USAGE}`)
+  if (parts[0] === 'unset')
+    throw new Error(
+      `a setting cannot be unset that way; set it to its default, which for fileReservedTime is an empty value; ${SET_USAGE}`
+    )
   const set = isChange(parts, options) ? changesOf(parts, options) : undefined
   if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
   await withAdmin(terminal, options, async admin => {

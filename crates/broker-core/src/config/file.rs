@@ -133,7 +133,7 @@ const LISTED_WHEN_UNSET: &[(&str, &str)] = &[
     ("cleanFileForciblyEnable", "true"),
 ];
 
-/// A setting's value as the list of settings has it. Stored changes may name an unset value in either form.
+/// A setting's value as the list of settings has it.
 pub(crate) fn as_listed<'a>(key: &str, value: &'a str) -> &'a str {
     if !value.is_empty() {
         return value;

@@ -12,7 +12,7 @@ use rocketmq_codec::properties::parse_properties;
 use serde::{Deserialize, Serialize};
 
 use crate::config::BrokerConfig;
-use crate::config::file::{ConfigError, as_listed, bad_value, without_effect};
+use crate::config::file::{ConfigError, bad_value, without_effect};
 use crate::config::settings::{SETTINGS, Setting};
 use crate::error::BrokerError;
 use crate::persist::table_file::TableFile;
@@ -21,6 +21,10 @@ use crate::persist::{Table, Written};
 /// Keys that cannot be changed remotely, such as the path of `broker.conf`
 /// (`AdminBrokerProcessor#initConfigBlackList`).
 const BLACK_LIST: [&str; 3] = ["brokerConfigPath", "configBlackList", "rocketmqHome"];
+
+/// What stored updates have replaced if `broker.conf` lacked the setting, before these defaults changed.
+const FORMER_DEFAULTS: [(&str, &str); 3] =
+    [("fileReservedTime", "72"), ("cleanFileForciblyEnable", "true"), ("transactionCheckMax", "15")];
 
 /// A value set at runtime.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -37,8 +41,17 @@ pub(crate) struct Update {
 impl Update {
     /// For a setting of the cluster: the value that applies again when it is withdrawn. Empty if there is none.
     pub(crate) fn replaced_by_cluster(&self, key: &str) -> Option<&str> {
-        let was_unset = self.instead_of == as_listed(key, "");
-        self.is_of_cluster.then_some(if was_unset { "" } else { &self.instead_of })
+        self.is_of_cluster.then_some(if self.replaces_former_default(key) { "" } else { &self.instead_of })
+    }
+
+    fn replaces_former_default(&self, key: &str) -> bool {
+        FORMER_DEFAULTS.contains(&(key, &self.instead_of))
+    }
+
+    /// Whether `broker.conf` says about the setting what it said when this was set.
+    fn still_applies(&self, setting: &Setting, config: &BrokerConfig) -> bool {
+        let is_unset = !config.given.contains_key(setting.key);
+        (setting.show)(config) == self.instead_of || is_unset && self.replaces_former_default(setting.key)
     }
 }
 
@@ -73,8 +86,7 @@ impl LiveConfig {
         let started = ArcSwap::from_pointee(config.clone());
         updates.retain(|key, update| {
             let setting = SETTINGS.iter().find(|setting| setting.key == key && setting.changes_while_running);
-            let setting =
-                setting.filter(|it| as_listed(key, &(it.show)(&config)) == as_listed(key, &update.instead_of));
+            let setting = setting.filter(|setting| update.still_applies(setting, &config));
             setting.is_some_and(|setting| change(&mut config, setting, &update.value).is_ok())
         });
         Ok(Self { current: ArcSwap::from_pointee(config), started, updates: Mutex::new(updates), file: file.loaded() })
@@ -235,12 +247,14 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_was_stored_instead_of_a_listed_default_still_applies() {
+    fn a_change_that_was_stored_instead_of_a_former_default_still_applies() {
         let fs = FaultFs::new().process();
-        let live = load(&fs, "fileReservedTime=72\ncleanFileForciblyEnable=true");
-        live.update("fileReservedTime=720\ncleanFileForciblyEnable=false").unwrap();
+        let live = load(&fs, "fileReservedTime=72\ncleanFileForciblyEnable=true\ntransactionCheckMax=15");
+        live.update("fileReservedTime=720\ncleanFileForciblyEnable=false\ntransactionCheckMax=5").unwrap();
         assert!(live.persist());
-        let retention = load(&fs, "").get().store.retention.clone();
+        let config = Arc::clone(&load(&fs, "").get());
+        assert_eq!(config.transaction_check_max, 5);
+        let retention = &config.store.retention;
         assert_eq!(retention.file_reserved_time.as_secs(), 720 * 3_600);
         assert_eq!(retention.clean_file_forcibly_enable, Some(false));
     }
