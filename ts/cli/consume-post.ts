@@ -9,7 +9,7 @@ export interface PostFlags {
   readonly post?: string
   readonly namespace?: string
   readonly count?: number
-  readonly contentType: string
+  readonly contentType?: string
   readonly postConcurrency: number
   /** In milliseconds, as is the back-off. */
   readonly postTimeout: number
@@ -23,9 +23,10 @@ const NEW_SECRET = `make one with: export ${SECRET}="whsec_$(openssl rand -base6
 /** Adds `--post` and its flags to `consume`. */
 export function addPostOptions(command: Command): Command {
   const tuning = [
-    new Option('--content-type <type>', `media type of the calls; ${AUTO} is each message's own`)
-      .default(AUTO)
-      .argParser(contentTypeOf),
+    new Option(
+      '--content-type <type>',
+      `media type of the calls, or ${AUTO} for each message's own (default: application/json for JSON, or else application/octet-stream)`
+    ).argParser(contentTypeOf),
     new Option('--post-concurrency <n>', 'most calls at a time').default(10).argParser(whole(1, 1_000)),
     new Option('--post-timeout <duration>', 'time limit of a call').default(30_000, '30s').argParser(timeLimit),
     new Option('--post-attempts <n>', "calls before a dead letter (default: the group's, usually 17)").argParser(

@@ -110,7 +110,7 @@ describe('rocketmq-native consume --post', () => {
   const [BYTES, JSON_TYPE, FORM] = ['application/octet-stream', 'application/json', 'application/x-www-form-urlencoded']
 
   for (const [topic, flags, types] of [
-    ['Untyped', '', ['text/csv', JSON_TYPE, FORM, JSON_TYPE, BYTES, BYTES, 'a/b']],
+    ['Untyped', '', [BYTES, BYTES, BYTES, JSON_TYPE, BYTES, BYTES, 'a/b']],
     ['Fixed', '--content-type c/d', ['c/d', 'c/d', 'c/d', 'c/d', 'c/d', 'c/d', 'a/b']],
     ['Auto', '--content-type auto', ['text/csv', JSON_TYPE, FORM, JSON_TYPE, BYTES, BYTES, 'a/b']]
   ] as const) {

@@ -22,6 +22,12 @@ export function mediaTypeOf(message: MessageExt): string | undefined {
   return isJsonDocument(message.body) ? 'application/json' : sent
 }
 
+/** The type of a message that is JSON, unless its sender has named another. `express.json()` reads no other body. */
+export function jsonTypeOf(message: MessageExt): string | undefined {
+  const type = message.getProperty(MessageConst.CONTENT_TYPE) ?? mediaTypeOf(message)
+  return type !== undefined && isMediaType(type) && /^application\/json\s*(;|$)/i.test(type) ? type : undefined
+}
+
 /** An object or an array. A lone number may as well be text, and `express.json()` refuses one. */
 function isJsonDocument(body: Buffer): boolean {
   if (!isUtf8(body)) return false

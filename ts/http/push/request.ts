@@ -12,7 +12,7 @@ import {
   headerText
 } from '../send/cloud-events.js'
 import { traceOf } from '../send/trace.js'
-import { AUTO, mediaTypeOf } from './media-type.js'
+import { AUTO, jsonTypeOf, mediaTypeOf } from './media-type.js'
 import { signatureHeaders } from './signature.js'
 
 export interface PushRequest {
@@ -25,8 +25,8 @@ export interface RequestSettings {
   readonly keys: readonly Buffer[]
   /** The endpoint gets topics without it. */
   readonly namespace: string | undefined
-  /** A media type or `auto`. A CloudEvent's own type takes precedence. */
-  readonly contentType: string
+  /** A media type or `auto`; undefined for JSON or plain bytes. A CloudEvent's own type takes precedence. */
+  readonly contentType: string | undefined
 }
 
 /** The request for one attempt of a message. */
@@ -38,7 +38,7 @@ export function requestOf(message: MessageExt, { keys, namespace, contentType }:
   const headers = signatureHeaders(keys, id, Date.now(), body)
   headers['user-agent'] = 'rocketmq-native'
   headers['content-length'] = String(body.length)
-  const type = contentType === AUTO ? mediaTypeOf(message) : contentType
+  const type = contentType === AUTO ? mediaTypeOf(message) : (contentType ?? jsonTypeOf(message))
   if (type !== undefined || !isEvent) headers['content-type'] = type ?? 'application/octet-stream'
   const properties = sentProperties(message)
   Object.assign(headers, traceOf(properties))
