@@ -8,9 +8,9 @@ const SHRINK_MS = 90_000
 /** `test:all` runs the first seed of each mode, and `test:slow` the others. Together they cover every step. */
 export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly number[] }> = {
   // The larger ones cover every step, every consumer and every fault of a link.
-  single: { first: [709], others: [60, 467, 488, 1106] },
+  single: { first: [1040], others: [521, 1047, 1070, 1269, 1321, 1449] },
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: { first: [202], others: [29, 222, 789, 843, 1369] },
+  replicated: { first: [599], others: [190, 294, 481, 512, 1172, 1304, 1379] },
   // These also cover two and three groups, and each change of a topic while a group is away.
   groups: { first: [90], others: [432] },
   // The first is short, and has masters of both kinds.

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { TOPICS } from '../model/model.js'
 import type { Subscriber } from '../model/subscriber.js'
 import { MINUTE } from '../model/time.js'
@@ -44,7 +45,9 @@ export const GROUP_STEPS = {
     })
     await popRetriesAreGone(world, group)
     await confirm(world, `creating group ${group}`, async () => {
-      if (!(await hasGroup(world, group))) await admin.groups.create(group)
+      // This creates it as a member would. A declared group would start at the end until its first member comes.
+      const { link } = world.cluster.master
+      await admin.requests.invoke(link.address, RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { fields: { group } }, {})
     })
     model.groupDeleted(subscriber, args.withTopics)
   }),
