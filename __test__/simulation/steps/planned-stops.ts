@@ -18,9 +18,6 @@ const RUN_MS = 2_000
 /** Long enough for a few failures, and shorter than the timeout of their requests. */
 const LOSS_MS = 1_500
 
-/** The next master takes over their locks. It knows nothing of the claims of unordered members. */
-const LOCKING_KINDS = new Set<HandlerKind>(['orderly', 'keyed'])
-
 const PLAN = fc.record({
   kind: fc.constantFrom(...HANDLER_KINDS),
   members: fc.integer({ min: 1, max: 3 }),
@@ -100,8 +97,8 @@ export const STOP_OF_MASTERS = step(8, PLAN, async (world, { first, rolls, downM
 })
 
 /**
- * The master hands over, and an orderly member shuts down meanwhile. In a rolling restart the master then stops, and
- * so does each of its successors.
+ * The master hands over, and a member shuts down meanwhile. In a rolling restart the master then stops, and so does
+ * each of its successors.
  */
 export const STOP_OF_REPLICAS = fault(4, PLAN, false, async (world, { first, rolls, downMs, ...plan }) => {
   const { replicas } = world
@@ -110,12 +107,12 @@ export const STOP_OF_REPLICAS = fault(4, PLAN, false, async (world, { first, rol
   const plannedEpoch = replicas.epoch + turns
   const service = await underService(world, plan, async (untilBusy, deployment) => {
     for (let turn = 0; turn < turns; turn++) {
-      const leaving = LOCKING_KINDS.has(deployment.kind) ? await deployment.startMember('nothing') : undefined
+      const leaving = await deployment.startMember('nothing')
       await untilBusy()
       const former = replicas.master
       await Promise.all([
         handOver(world, pick(replicas.slaves, first)!),
-        world.wait.during('a shutdown', Promise.resolve(leaving?.shutdown()))
+        world.wait.during('a shutdown', leaving.shutdown())
       ])
       if (rolls) await restart(world, former, downMs)
       await allAreInSync(world)

@@ -1,4 +1,5 @@
 import { Backoff } from '../../client/backoff.js'
+import { FAILOVER_MS } from '../../client/master-watch.js'
 import { TimeoutError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS } from '../../options.js'
@@ -98,12 +99,18 @@ export class ClaimedHandOver implements HandOver {
     const claims = this.#claims
     const lasts = (): boolean => claims.lasts(mq) === true
     // On our broker a former owner may have left the group already, and still finish its calls.
-    if (others === 'none' && !lasts()) return
-    if (others === 'unknown' || !lasts()) await pauseInBackground(HEAD_START_MS)
+    if (others === 'none' && !lasts() && !claims.awaitsMaster(mq)) return
+    if (others === 'unknown' || (others === 'claiming' && !lasts())) await pauseInBackground(HEAD_START_MS)
     const giveUpAtMs = timers.now() + this.drainTimeoutMs + COMMIT_MARGIN_MS
+    let failoverEndsMs: number | undefined
     for (const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS); isWanted(); backoff.grow()) {
+      const isRefused = !(await claims.claim(mq))
       // Only our broker knows whether the holder is still alive.
-      if ((await claims.claim(mq)) || (!lasts() && timers.now() >= giveUpAtMs)) break
+      if (isRefused && !lasts() && timers.now() >= giveUpAtMs) break
+      if (!isRefused && !claims.awaitsMaster(mq)) break
+      // The request has missed a master that is changing, and the next one knows the holder.
+      failoverEndsMs = isRefused ? undefined : (failoverEndsMs ?? timers.now() + FAILOVER_MS)
+      if (timers.now() >= (failoverEndsMs ?? Infinity)) break
       await pauseInBackground(backoff.ms)
     }
     if (!lasts() && isWanted()) void claims.release(mq)

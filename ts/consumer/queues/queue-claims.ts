@@ -7,6 +7,7 @@ import { retryTopicOf } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
 import { LEASE_MS } from './queue-locks.js'
+import { StandbyClaims } from './standby-claims.js'
 
 /** How often a member shows that it still finishes a queue. Our broker waits five times as long for that. */
 const RENEW_MS = 1_000
@@ -45,6 +46,7 @@ export class QueueClaims {
   readonly #instance: ClientInstance
   readonly #group: string
   readonly #report: ErrorReporter
+  readonly #standby: StandbyClaims
   readonly #reading = new Map<string, MessageQueue>()
   readonly #finishing = new Map<string, MessageQueue>()
   /** The queues that need a release, because a request for them has or may have succeeded. */
@@ -67,6 +69,7 @@ export class QueueClaims {
     this.#instance = instance
     this.#group = group
     this.#report = report
+    this.#standby = new StandbyClaims(instance, group, report)
   }
 
   /** Whether the queue's broker ends claims with their connections. Undefined while this member has none to it. */
@@ -80,12 +83,18 @@ export class QueueClaims {
     return this.lasts(mq) === true && this.#isGranted(mq)
   }
 
+  /** Whether the queue's broker fails over, and its present master has not granted the claim. */
+  awaitsMaster(mq: MessageQueue): boolean {
+    const { masters, routes } = this.#instance
+    return this.lasts(mq) !== false && !this.holds(mq) && masters.expectsMaster(routes.brokerNameOf(mq))
+  }
+
   /** Whether another member had the queue when this one last asked. */
   isRefused(mq: MessageQueue): boolean {
     return this.#refused.has(mq.key)
   }
 
-  /** Returns false if another member has the queue. A request that fails is reported, and holds nobody up. */
+  /** Returns false if another member has the queue, or a former master was asked. A request that fails is reported. */
   async claim(mq: MessageQueue): Promise<boolean> {
     this.#reading.delete(mq.key)
     await this.#request('claiming', mq)
@@ -96,6 +105,7 @@ export class QueueClaims {
   reading(mq: MessageQueue): void {
     this.#finishing.delete(mq.key)
     this.#reading.set(mq.key, mq)
+    this.#standby.hold(mq)
     if (!this.holds(mq)) this.renewLater()
   }
 
@@ -103,6 +113,7 @@ export class QueueClaims {
   finishing(mq: MessageQueue, isBusy: boolean): void {
     this.#reading.delete(mq.key)
     this.#finishing.set(mq.key, mq)
+    if (isBusy) this.#standby.hold(mq)
     if (isBusy && !this.#isGranted(mq)) void this.#request('claiming', mq)
     this.renewLater()
   }
@@ -112,6 +123,7 @@ export class QueueClaims {
     this.#reading.delete(mq.key)
     this.#finishing.delete(mq.key)
     this.#grantedAt.delete(mq.key)
+    this.#standby.release(mq)
     if (this.#requested.delete(mq.key)) await this.#request('releasing', mq)
     this.#refused.delete(mq.key)
   }
@@ -129,11 +141,13 @@ export class QueueClaims {
   disconnected(address: string): void {
     for (const [key, grantedAt] of this.#grantedAt) if (grantedAt === address) this.#grantedAt.delete(key)
     this.#deniedAt.delete(address)
+    this.#standby.disconnected(address)
     this.renewLater()
   }
 
   /** Repeats the claims on the queues that are being finished, those that have ended, and the missed releases. */
   renew(): void {
+    this.#standby.update()
     this.#releaseAgain()
     const unclaimed = [...this.#reading.values()].filter(mq => this.lasts(mq) !== false && !this.holds(mq))
     const due = [...this.#finishing.values(), ...unclaimed]
@@ -155,6 +169,7 @@ export class QueueClaims {
   async close(): Promise<void> {
     this.#isClosed = true
     timers.clearTimeout(this.#timer)
+    this.#standby.close()
     this.#releaseAgain()
     await Promise.all([...this.#requested.values()].map(mq => this.release(mq)))
     await Promise.all([...this.#lastBatches.values()].map(({ done }) => done))

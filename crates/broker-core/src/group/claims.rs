@@ -1,7 +1,8 @@
 //! Which unordered member reads a queue, so that the next owner can wait until that one has released it.
 //!
 //! A claim only prevents duplicates, whereas an orderly member's lock has to guarantee the order. So a claim is kept in
-//! memory, ends with its connection, and needs no renewal until another member asks for it.
+//! memory, ends with its connection, and needs no renewal until another member asks for it. Members leave a copy
+//! on each slave, which counts as their claim once that slave is the master.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -54,6 +55,12 @@ impl Claims {
             claims.insert(key, Claim { client_id: client_id.to_owned(), renewer: renewer.clone(), asked: None });
         }
         is_granted
+    }
+
+    /// Keeps a member's copy of its claim. The master has decided who holds the queue, so the latest copy counts.
+    pub(crate) fn keep_copy(&self, group: &str, queue: &MessageQueue, (client_id, renewer): (&str, &Renewer)) {
+        let claim = Claim { client_id: client_id.to_owned(), renewer: renewer.clone(), asked: None };
+        self.0.lock().insert(key_of(group, queue), claim);
     }
 
     /// Asks for a queue without claiming it, as an orderly member does before it gets the lock.

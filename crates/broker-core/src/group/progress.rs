@@ -31,12 +31,17 @@ impl Groups {
         self.can_have_owner(group, topic, queue_id).then(|| self.writer.meta.offsets.take_queue(group, topic, queue_id))
     }
 
-    /// Only a master keeps owners, and only for the groups and queues that exist. That bounds their memory.
+    /// Only a master keeps owners.
     pub(crate) fn can_have_owner(&self, group: &str, topic: &str, queue_id: i32) -> bool {
+        self.writer.meta.is_master() && self.can_read(group, topic, queue_id)
+    }
+
+    /// Whether the group and the queue exist. That bounds the memory of owners and claims.
+    pub(crate) fn can_read(&self, group: &str, topic: &str, queue_id: i32) -> bool {
         let meta = &self.writer.meta;
         let is_read =
             meta.topics.select(topic).is_some_and(|topic| (0..topic.config().read_queue_nums).contains(&queue_id));
-        is_read && meta.is_master() && meta.groups.get(group).is_some()
+        is_read && meta.groups.get(group).is_some()
     }
 
     /// The generation to check. A slave's may be behind.

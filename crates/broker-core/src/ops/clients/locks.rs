@@ -52,9 +52,16 @@ pub fn lock(
 }
 
 /// Takes or renews the claims of an unordered member, and returns the queues that no other member is busy with.
+/// A replica that may become the master keeps them as copies and grants none, because it cannot tell who has a queue.
 pub fn claim(core: &Core, channel: &dyn ClientChannel, request: LockBatchRequestBody) -> Vec<MessageQueue> {
     let LockBatchRequestBody { consumer_group: group, client_id, mut mq_set, .. } = request;
     let renewer = Renewer::new(channel, &**core.connection_clock());
+    if is_standing_by(core) {
+        for queue in mq_set.iter().filter(|queue| core.groups.can_read(&group, &queue.topic, queue.queue_id)) {
+            core.groups.claims.keep_copy(&group, queue, (&client_id, &renewer));
+        }
+        return Vec::new();
+    }
     let now = core.connection_clock().running_time();
     mq_set.retain(|queue| {
         if !core.groups.can_have_owner(&group, &queue.topic, queue.queue_id) {
@@ -76,6 +83,9 @@ pub fn unlock(core: &Core, request: &LockBatchRequestBody) -> Result<(), Refusal
 
 /// A client with an old route must not get a queue that the new master gives to another.
 fn refuse_on_former_master(core: &Core) -> Result<(), Refusal> {
-    let is_former = core.writer.has_controller() && !core.meta.is_master();
-    if is_former { Err(core.writer.replicas.not_master()) } else { Ok(()) }
+    if is_standing_by(core) { Err(core.writer.replicas.not_master()) } else { Ok(()) }
+}
+
+fn is_standing_by(core: &Core) -> bool {
+    core.writer.has_controller() && !core.meta.is_master()
 }
