@@ -8,7 +8,8 @@ export const HEADER = {
   producerGroup: 'PG',
   defaultTopic: 'TBW102',
   defaultTopicQueueNums: 4,
-  brokerName: 'broker-a',
+  // A broker refuses a send that names another one.
+  brokerName: '',
   unitMode: false,
   producerId: '0123456789abcdef'
 }

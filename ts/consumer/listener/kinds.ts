@@ -1,6 +1,6 @@
 import { queueWithNamespace } from '../../client/namespace.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { withRunningJobs } from '../../message/running-jobs.js'
+import { withRunningJobs } from '../../client/running-jobs.js'
 import { inOwnContext } from '../../own-context.js'
 import { hasAttempt, retriesUsed } from '../config/attempts.js'
 import type { PushConsumerConfig } from '../config/options.js'

@@ -8,7 +8,7 @@ import { InvalidArgumentError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { runningJobsWith } from '../../message/running-jobs.js'
+import { checkSuccessor, checkingSuccessor, runningJobsWith } from '../../client/running-jobs.js'
 import { mayCombine } from '../batch/auto-batch.js'
 import type { CommunicationMode } from '../hooks.js'
 import { NO_ARGUMENTS, type SendArguments } from './arguments.js'
@@ -21,7 +21,6 @@ import type { SendEvent, SendOutcome } from './event.js'
 import { isTraced, newSendEvent, traceSend } from './event.js'
 import { JobFields, hasJobFields } from './job-fields.js'
 import { SendObserver } from './observer.js'
-import { checkSuccessor, checkingSuccessor } from './successors.js'
 
 type Plan = { -readonly [Field in keyof SendPlan]: SendPlan[Field] }
 

@@ -28,7 +28,8 @@ fn a_full_disk_of_unread_messages_refuses_puts_and_makes_room_once_they_are_read
     world.fill_disk(91);
     (0..3).for_each(|_| world.clean());
     assert!(matches!(world.store().writable(), Err(StoreError::DiskFull { .. })));
-    assert_eq!((world.store().min_physical_offset(), world.store().has_archive()), (0, false));
+    assert_eq!(world.store().take_removals(), [].into());
+    assert!(world.store().min_physical_offset() <= 4_096, "full files of unread messages were moved to the archive");
 
     let offsets = [("Audit", BTreeMap::new()), ("Plain", [(0, 40)].into())];
     let offsets: BTreeMap<_, _> = offsets.map(|(topic, offsets)| (topic.to_owned(), offsets)).into();

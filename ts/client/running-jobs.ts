@@ -1,8 +1,31 @@
-/** A send fails if the broker has dropped it as a duplicate of the very job that sends it. */
-import type { SendResult } from '../../client/send/result.js'
-import type { ResultListener } from '../../client/send/types.js'
-import { InvalidArgumentError, quoted } from '../../errors.js'
-import type { MessageExt } from '../../message/message-ext.js'
+/**
+ * Fails a send that the broker has dropped as a duplicate of the very message whose handler sends it. That would end a
+ * chain of jobs unnoticed.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { InvalidArgumentError, quoted } from '../errors.js'
+import type { MessageExt } from '../message/message-ext.js'
+import type { SendResult } from './send/result.js'
+import type { ResultListener } from './send/types.js'
+
+const running = new AsyncLocalStorage<readonly MessageExt[]>()
+
+/** Calls whose messages have no deduplication id get no context, which would cost more than the check. */
+export function withRunningJobs<Context, Result>(
+  listener: (messages: readonly MessageExt[], context: Context) => Result
+): (messages: readonly MessageExt[], context: Context) => Result {
+  return (messages, context) =>
+    messages.some(hasId) ? running.run(messages, listener, messages, context) : listener(messages, context)
+}
+
+/** Those of the messages that the caller is handling which have one of these deduplication ids. */
+export function runningJobsWith(ids: readonly string[]): MessageExt[] {
+  return running.getStore()?.filter(job => hasId(job) && ids.includes(job.deduplicationId!)) ?? []
+}
+
+function hasId(message: MessageExt): boolean {
+  return message.deduplicationId !== undefined
+}
 
 /** @param jobs see `runningJobsWith` @throws InvalidArgumentError */
 export function checkSuccessor<Result extends SendResult | undefined>(
