@@ -162,14 +162,12 @@ impl Groups {
             }
             let start = offsets.backlog_start(group.name(), topic.name(), queue_id).unwrap_or(0);
             let Some(members) = &group.members else { return Some(start) };
-            // A member may keep its offsets elsewhere, or need none, and then its start would stay here for ever.
-            let pulled_to = topic.known_stats().map_or(-1, |stats| stats.pulled_to(group.name(), queue_id));
-            if pulled_to >= 0 {
-                return Some(pulled_to.max(start));
-            }
-            // It may also have chosen other queues. And the name of a retry topic can belong to two groups.
+            // The members may have chosen other queues, and the name of a retry topic can belong to two groups. The
+            // start in such a queue would never move.
             let chooses_queues = members.consume_type == Some(ConsumeType::ConsumeActively);
-            (!chooses_queues && !is_retry_topic_of(topic.name(), group.name())).then_some(start)
+            let is_optional = chooses_queues || is_retry_topic_of(topic.name(), group.name());
+            let is_pulled = topic.known_stats().is_some_and(|stats| stats.pulled_to(group.name(), queue_id) >= 0);
+            (is_pulled || !is_optional).then_some(start)
         };
         (0..topic.config().read_queue_nums).filter_map(|queue_id| Some((queue_id, start_of(queue_id)?))).collect()
     }

@@ -87,7 +87,10 @@ impl Groups {
         if topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
             return None;
         }
-        self.writer.meta.groups.get(group)?.declaration
+        let config = self.writer.meta.groups.get(group)?;
+        // Stored groups may have topics and no time. Their lag has always counted from the first message.
+        let is_named = group_topics::of(&config.attributes).any(|named| named == topic);
+        config.declaration.or(is_named.then(Declaration::default))
     }
 
     /// Follows a change of a group: it gets its start in the topics that it declares, unless it has begun there, and

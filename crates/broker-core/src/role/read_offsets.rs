@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rocketmq_store::ReadOffsets;
 
 use super::{expiry, holds};
@@ -15,12 +16,18 @@ use crate::ops::lite::ack::is_lite_group;
 /// Lets the store ask the broker. It has to precede the first deletion.
 pub(super) fn connect(core: &Arc<Core>) {
     let weak = Arc::downgrade(core);
-    core.store.set_read_offsets(move || weak.upgrade().map(|core| current(&core)).unwrap_or_default());
+    let had_groups = Mutex::default();
+    core.store.set_read_offsets(move || {
+        weak.upgrade().map(|core| current(&core, &mut had_groups.lock())).unwrap_or_default()
+    });
 }
 
+/// By topic: the end of the log when it was last seen with a known group.
+type HadGroups = BTreeMap<String, i64>;
+
 /// The lowest offsets of the known groups of each topic. A topic has read nothing if it has no such group, or readers
-/// whose progress the broker does not know.
-fn current(core: &Core) -> ReadOffsets {
+/// whose progress the broker does not know. But what was sent for groups that have been deleted since waits for nobody.
+fn current(core: &Core, had_groups: &mut HadGroups) -> ReadOffsets {
     let Core { store, meta, clients, groups, .. } = core;
     let mut readers = groups.readers();
     // After the offsets: a pop has its checkpoint before it moves one.
@@ -31,8 +38,15 @@ fn current(core: &Core) -> ReadOffsets {
     for (topic, reader) in readers.into_values().flatten() {
         lower(&mut lowest, topic, &reader.offsets);
     }
-    for parent in meta.topics.all().iter().filter(|topic| topic.is_lite()) {
-        lower(&mut lowest, parent.name().to_owned(), &of_lite_groups(core, parent.name()));
+    let parents: BTreeSet<_> = meta.groups.lite_groups().into_iter().map(|(_, parent)| parent).collect();
+    for parent in parents {
+        let own = offsets_at(core, &parent, core.writer.lite.finished_before(&parent));
+        lower(&mut lowest, parent, &own);
+    }
+    had_groups.retain(|topic, _| meta.topics.contains(topic));
+    had_groups.extend(lowest.keys().map(|topic| (topic.clone(), store.max_physical_offset())));
+    for (topic, position) in had_groups {
+        lowest.entry(topic.clone()).or_insert_with(|| offsets_at(core, topic, *position));
     }
     // Traces that nobody reads must not stop the sends.
     let all_traces = || store.queues_of(names::TRACE_TOPIC).iter().map(|queue| (queue.queue_id(), i64::MAX)).collect();
@@ -69,12 +83,11 @@ fn lower(lowest: &mut ReadOffsets, topic: String, own: &BTreeMap<i32, i64>) {
     }
 }
 
-/// The offsets in a parent's queues before which its lite groups have finished. A queue that cannot be searched has
-/// none, and so counts as unread.
-fn of_lite_groups(Core { store, writer, .. }: &Core, parent: &str) -> BTreeMap<i32, i64> {
-    let position = writer.lite.finished_before(parent);
-    let of_queue = |queue_id| Some((queue_id, first_offset_from(store, parent, queue_id, position).ok()?));
-    store.queues_of(parent).iter().filter_map(|queue| of_queue(queue.queue_id())).collect()
+/// The offsets of a topic's queues at a position of the log. A queue that cannot be searched has none, and so counts as
+/// unread.
+fn offsets_at(Core { store, .. }: &Core, topic: &str, position: i64) -> BTreeMap<i32, i64> {
+    let of_queue = |queue_id| Some((queue_id, first_offset_from(store, topic, queue_id, position).ok()?));
+    store.queues_of(topic).iter().filter_map(|queue| of_queue(queue.queue_id())).collect()
 }
 
 /// The services carry forward what they still need of these.

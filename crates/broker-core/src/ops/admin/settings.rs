@@ -42,6 +42,8 @@ pub fn sources(core: &Core) -> BTreeMap<String, Source> {
             sources.insert(key.to_owned(), Source::Cluster);
         }
     }
+    // An empty value stands for the default.
+    sources.retain(|key, _| live.value(key).is_none_or(|value| !value.is_empty()));
     sources
 }
 
