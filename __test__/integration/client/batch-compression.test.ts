@@ -76,7 +76,7 @@ describe('a batch with bodies to compress', () => {
   }
 
   it('is stored from one frame by our broker, which refuses the mark itself', async () => {
-    await using server = await startServer()
+    await using server = await startServer({ config: { brokerName: 'broker-a' } })
     await using link = await connect()
     const { send } = senderOf(link.client, server.brokerAddress, link.compressor, true)
     await send([entry('T')])

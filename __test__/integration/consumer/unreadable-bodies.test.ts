@@ -16,7 +16,7 @@ describe('a body that cannot be decompressed', () => {
   let brokerName: string
 
   before(async () => {
-    server = await startServer({ config: { brokerName: (brokerName = 'a') } })
+    server = await startServer({ config: { brokerName: (brokerName = 'broker-a') } })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
   })

@@ -8,8 +8,7 @@ export const HEADER = {
   producerGroup: 'PG',
   defaultTopic: 'TBW102',
   defaultTopicQueueNums: 4,
-  // A broker refuses a send that names another one.
-  brokerName: '',
+  brokerName: 'broker-a',
   unitMode: false,
   producerId: '0123456789abcdef'
 }
