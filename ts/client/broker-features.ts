@@ -37,7 +37,7 @@ export interface Features extends Capabilities {
 /** Apache's broker has both off by default. It then acknowledges a message for a lite topic, which no reader gets. */
 const LITE_SETTING_OFF = /^(?:enableLmq|enableMultiDispatch)=false\s*$/m
 
-/** Whether a send to a lite topic has to wait for the broker's settings. A proxy does not show those of its brokers. */
+/** Whether a send to a lite topic has to wait for the broker's settings. A proxy does not show them. */
 export function needsLiteSettings({ isOwn, isProxy, fillsLiteTopics }: Features): boolean {
   return isOwn !== true && !isProxy && fillsLiteTopics === undefined
 }

@@ -68,7 +68,7 @@ export class MasterWatch {
     return this.#groups.get(brokerName)?.elected !== undefined
   }
 
-  /** Whether it fails over, and a name server still responds that could tell of the next master. */
+  /** Whether it fails over, and a name server still responds that could name the next master. */
   expectsMaster(brokerName: string): boolean {
     const views = [...(this.#groups.get(brokerName)?.views.values() ?? [])]
     return views.length > 0 && (this.failsOver(brokerName) || views.some(view => view.expectsMaster))

@@ -18,7 +18,7 @@ export function withRunningJobs<Context, Result>(
     messages.some(hasId) ? running.run(messages, listener, messages, context) : listener(messages, context)
 }
 
-/** Those of the messages that the caller is handling which have one of these deduplication ids. */
+/** The messages that the caller is handling with one of these deduplication ids. */
 export function runningJobsWith(ids: readonly string[]): MessageExt[] {
   return running.getStore()?.filter(job => hasId(job) && ids.includes(job.deduplicationId!)) ?? []
 }

@@ -56,7 +56,7 @@ export async function declarationFor(
   return declarations.reduce((earliest, each) => (each.at < earliest.at ? each : earliest), DECLARED_NOW)
 }
 
-/** Those of the brokers that cannot keep the declared topics of a group. */
+/** The brokers that cannot keep the declared topics of a group. */
 export async function withoutDeclaredTopics(
   requests: AdminRequests,
   group: string,

@@ -106,7 +106,7 @@ impl ConsumerGroupInfo {
         self.by_topic.len() == self.channels.len()
     }
 
-    /// Whether the group has the topics of all its members. Otherwise it has those of the latest heartbeat, as on
+    /// Whether the group has the topics of all its members. Otherwise the latest heartbeat decides, as on
     /// Apache's broker, by which members find out that they differ.
     fn allows_different_topics(&self) -> bool {
         self.divides_by_topic() || !self.is_clustering()

@@ -1,7 +1,7 @@
 //! Which groups the broker keeps messages for, and how far they have come.
 //!
-//! A group is *known* if it was declared, or has had a member in the last 30 days. The same holds for each of its topics,
-//! or a group that has moved on to another topic would keep the former one's messages for ever.
+//! A group is *known* if it was declared, or has had a member in the last 30 days. The same holds for each of its
+//! topics, or a group that has moved on to another topic would keep the former one's messages for ever.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;

@@ -53,7 +53,8 @@ pub(crate) enum Progress {
 }
 
 impl Archiving {
-    /// Works on the log's first file. On a full disk it may give up what it cannot copy, unless that waits for a repair.
+    /// Works on the log's first file. On a full disk it may give up what it cannot copy, unless that waits for a
+    /// repair.
     pub(crate) fn step(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Progress, StoreError> {
         let log_file = history.log_start();
         let truncations = history.state.lock().truncations;
