@@ -22,6 +22,7 @@ const LAYERS = [
 /** May be imported from anywhere. */
 const EVERYWHERE = new Set([
   'errors',
+  'exposure',
   'causes',
   'options',
   'diagnostics',

@@ -3,7 +3,7 @@ import type { Console, ConsoleOptions } from '../console/console.js'
 import { port } from './arguments.js'
 import type { Connection, ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
-import { isLoopback } from '../doctor/loopback.js'
+import { isLoopback } from '../exposure.js'
 import { httpsOf, ipAddress, printBanner } from './http-server.js'
 import { type Terminal, untilStopped } from './terminal.js'
 

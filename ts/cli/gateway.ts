@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { isLoopback } from '../doctor/loopback.js'
+import { isLoopback } from '../exposure.js'
 import type { Gateway } from '../http/gateway.js'
 import type { ConnectionOptions } from '../http/options.js'
 import { port, timeLimit, whole } from './arguments.js'
