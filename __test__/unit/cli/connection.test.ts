@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { connectionOf } from '../../../ts/cli/connection.js'
-import { isLoopback } from '../../../ts/doctor/loopback.js'
+import { isLoopback } from '../../../ts/exposure.js'
 
 it('flags win over the environment, and any TLS setting turns TLS on', () => {
   const env = {
