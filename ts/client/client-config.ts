@@ -28,7 +28,7 @@ export const CLIENT_OPTIONS = {
    * The name servers as `host:port`: an array, a string separated by `;`, or a function that returns either, possibly
    * asynchronously. A list that can change is read at startup and every 2 minutes. A host name with several addresses
    * expands to all of them, except with `tls`.
-   * @default the environment variable `NAMESRV_ADDR`, else the response of `namesrvDomain`
+   * @default the environment variable `NAMESRV_ADDR`, else the response of `namesrvDomain`, else `start()` fails
    */
   namesrvAddr: custom<readonly string[] | NameServerFunction | undefined, NameServerList | NameServerFunction>(
     undefined,
@@ -37,7 +37,7 @@ export const CLIENT_OPTIONS = {
   /**
    * The HTTP server that provides the name servers if `namesrvAddr` is not set, as `host` or `host:port`. Java calls
    * it `rocketmq.namesrv.domain`.
-   * @default the environment variable `ROCKETMQ_NAMESRV_DOMAIN`, else `'jmenv.tbsite.net'`
+   * @default the environment variable `ROCKETMQ_NAMESRV_DOMAIN`, else none
    */
   namesrvDomain: optionalStr(),
   /**
@@ -152,10 +152,12 @@ export const CLIENT_OPTIONS = {
 export type ClientConfig = OptionsOf<typeof CLIENT_OPTIONS>
 
 /**
- * The source of a client's name servers: the option, else the environment, else the address server
- * (`impl/factory/MQClientInstance.java#start`).
+ * The source of a client's name servers: the option, else the environment, else an address server
+ * (`impl/factory/MQClientInstance.java#start`). Unlike Apache's client it has no default for that server, because
+ * whoever controls that host could send this process to any broker.
  *
- * @throws ConfigError if NAMESRV_ADDR is not a list of name servers, or the address server has credentials in it
+ * @throws ConfigError if none is given, NAMESRV_ADDR is not a list of name servers, or the address server has
+ *   credentials in it
  */
 export function nameServerSource(config: ClientConfig): NameServerSource {
   const { namesrvAddr, namesrvDomain, namesrvDomainSubgroup, unitName, tls, logger } = config
@@ -168,8 +170,13 @@ export function nameServerSource(config: ClientConfig): NameServerSource {
     return new ListedNameServers(what, parseNameServerList(what, listed), lookup)
   }
   const domain = namesrvDomain ?? (env['ROCKETMQ_NAMESRV_DOMAIN'] || undefined)
-  if (domain?.includes('@'))
-    throw new ConfigError(`the address server must be host or host:port, not ${quoted(domain)}`)
+  if (domain === undefined) {
+    throw new ConfigError(
+      'no name server is given; set the option namesrvAddr or the environment variable NAMESRV_ADDR to host:port of ' +
+        'a name server'
+    )
+  }
+  if (domain.includes('@')) throw new ConfigError(`the address server must be host or host:port, not ${quoted(domain)}`)
   const subgroup = namesrvDomainSubgroup ?? (env['ROCKETMQ_NAMESRV_DOMAIN_SUBGROUP'] || 'nsaddr')
   return new HttpNameServers(domain, subgroup, unitName, lookup, logger)
 }

@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import type { Logger } from '../diagnostics.js'
-import { guarded, warnOfMistake } from '../diagnostics.js'
+import { guarded } from '../diagnostics.js'
 import { ClientErrorCode, ConfigError, RouteError, quoted, toError } from '../errors.js'
 import { isError } from '../realm.js'
 import { timers } from '../timers.js'
@@ -17,10 +17,6 @@ const HTTP_TIMEOUT_MS = 3_000
 const FUNCTION_TIMEOUT_MS = 10_000
 /** The timeout of a DNS lookup; a slower name is left for the connection to resolve. */
 const LOOKUP_TIMEOUT_MS = 3_000
-
-/** Apache's default address server, which is an outside host. */
-const DEFAULT_ADDRESS_SERVER = 'jmenv.tbsite.net'
-let hasWarnedOfDefault = false
 
 /** Where a client gets its name servers from. */
 export interface NameServerSource {
@@ -124,7 +120,7 @@ export class ComputedNameServers implements NameServerSource {
 }
 
 /**
- * The HTTP address server, used when no name server is configured (`common/namesrv/DefaultTopAddressing.java`,
+ * An HTTP address server that the user has named (`common/namesrv/DefaultTopAddressing.java`,
  * `common/MixAll.java#getWSAddr`): the first line of its response is the list.
  */
 export class HttpNameServers implements NameServerSource {
@@ -133,22 +129,19 @@ export class HttpNameServers implements NameServerSource {
   readonly mayChange = true
   readonly #url: string
   readonly #lookup: Lookup
-  readonly #isChosen: boolean
   #logger: Logger | undefined
 
   /**
-   * @param chosenDomain its name, with port 8080 unless it has one; undefined for Apache's default
+   * @param domain its name, with port 8080 unless it has one
    * @param logger logs the server once
    */
   constructor(
-    chosenDomain: string | undefined,
+    domain: string,
     subgroup: string,
     unitName: string | undefined,
     lookupHost: Lookup = systemLookup,
     logger?: Logger
   ) {
-    const domain = chosenDomain ?? DEFAULT_ADDRESS_SERVER
-    this.#isChosen = chosenDomain !== undefined
     const host = domain.indexOf(':') > 0 ? domain : `${domain}:8080`
     const unit = unitName === undefined || unitName.trim() === '' ? '' : `-${unitName}?nofix=1`
     this.#url = `http://${host}/rocketmq/${subgroup}${unit}`
@@ -174,18 +167,11 @@ export class HttpNameServers implements NameServerSource {
     return resolveAll(parseNameServerList(`the response of ${this.description}`, firstLine), this.#lookup)
   }
 
-  /** Whoever controls the default host could send this process to any broker, so a user who has not chosen it gets a warning. */
   #announce(): void {
     const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): requesting them from ${this.description} by HTTP`
     const [logger, fields] = [this.#logger, { url: this.#url }]
     this.#logger = undefined
-    if (this.#isChosen || hasWarnedOfDefault) {
-      if (logger !== undefined) guarded(() => logger.info(fields, text))
-      return
-    }
-    hasWarnedOfDefault = true
-    const warning = `${text}. That is an outside host: set namesrvAddr, or choose an address server with namesrvDomain`
-    warnOfMistake(logger, fields, warning)
+    if (logger !== undefined) guarded(() => logger.info(fields, text))
   }
 
   async #fetch(): Promise<string> {

@@ -128,18 +128,20 @@ describe('the address server', () => {
     assert.deepEqual(lines, [[{ url }, text, 0]])
   })
 
-  it('causes one warning for the process if nobody has chosen it, and none if somebody has', async t => {
-    t.mock.method(globalThis, 'fetch', async () => new Response('10.0.0.1:9876'))
-    const warned = t.mock.method(process, 'emitWarning', () => {}).mock
-    await new HttpNameServers('jmenv.tbsite.net', 'nsaddr', undefined).fetch()
-    assert.equal(warned.callCount(), 0)
-    for (let n = 0; n < 2; n++) await new HttpNameServers(undefined, 'nsaddr', undefined).fetch()
-    assert.equal(warned.callCount(), 1)
-    assert.match(String(warned.calls[0]!.arguments[0]), /jmenv\.tbsite\.net.*set namesrvAddr/)
+  it('is not asked unless somebody has named it', async t => {
+    for (const name of ['NAMESRV_ADDR', 'ROCKETMQ_NAMESRV_DOMAIN']) {
+      const old = process.env[name]
+      t.after(() => old === undefined || (process.env[name] = old))
+      delete process.env[name]
+    }
+    const fetched = t.mock.method(globalThis, 'fetch', async () => new Response('', { status: 503 })).mock
+    const producer = new Producer({ producerGroup: 'PG' }, registryOf(new FakeRemoting()))
+    await assert.rejects(producer.start(), { name: 'ConfigError', message: /namesrvAddr .* NAMESRV_ADDR/ })
+    assert.equal(fetched.callCount(), 0)
   })
 
-  it('is the last resort, on port 8080 unless the domain has one', () => {
-    assert.match(new HttpNameServers(undefined, 'nsaddr', undefined).description, /tbsite\.net:8080\/rocketmq/)
+  it('is on port 8080 unless the domain has one', () => {
+    assert.match(new HttpNameServers('ns.invalid', 'nsaddr', undefined).description, /ns\.invalid:8080\/rocketmq/)
   })
 
   it('finds the name servers of a client that was told none, by option or environment', async t => {
