@@ -25,6 +25,17 @@ describe('the commands of administration', () => {
   const warningsOf = async (...words: string[]): Promise<string> =>
     (await succeeds(['topics', ...words, '-n', server.nameServerAddress])).stderr.replaceAll(/\s+/g, ' ')
 
+  it("show a message's properties apart from its fields, whatever their names", async () => {
+    const env = { NAMESRV_ADDR: server.nameServerAddress }
+    await succeeds(['send', '-t', 'Named', '-p', 'id=order-7', '-p', 'retries=9\nretries  8\u001b', 'paid'], env)
+    const { msgId } = JSON.parse((await succeeds(['messages', 'find', '-t', 'Named', '--json'], env)).stdout)
+    const { stdout } = await succeeds(['messages', 'show', '-t', 'Named', msgId], env)
+    const fields = stdout.match(/^(?:id|retries) .*/gm)!.map(line => line.replace(/ +/, ' '))
+    assert.deepEqual(fields, [`id ${msgId}`, 'retries 0'])
+    assert.match(stdout, /^ {2}id +order-7$/m)
+    assert.ok(!stdout.includes('\u001b'))
+  })
+
   it('warn of queues that are written to and never read', async () => {
     assert.match(
       await warningsOf('create', 'Half', '-r', '1', '-w', '2'),

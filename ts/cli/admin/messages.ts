@@ -152,12 +152,15 @@ function messageLines(message: MessageExt): string[] {
     sent: `${clock(bornTimestamp)} by ${bornHost}`,
     stored: clock(storeTimestamp),
     retries: String(reconsumeTimes),
-    ...(failure && { failure: failureText(failure), failed: `${clock(failure.timestamp)} on ${failure.clientId}` }),
-    ...Object.fromEntries([...message.properties].filter(([name]) => name !== MessageConst.FAILURE || !failure))
+    ...(failure && { failure: failureText(failure), failed: `${clock(failure.timestamp)} on ${failure.clientId}` })
   }
+  const properties = [...message.properties].filter(([name]) => name !== MessageConst.FAILURE || !failure)
   const width = Math.max(...Object.keys(fields).map(name => name.length))
   return [
     ...Object.entries(fields).map(([name, value]) => `${name.padEnd(width)}  ${value}`),
+    '',
+    // A sender chooses their names, so they are indented: no line of theirs can pass for a field.
+    ...table(['PROPERTY', 'VALUE'], properties).map(line => `  ${line}`),
     ...stackSection(failure),
     '',
     ...bodyLines(message.body)
