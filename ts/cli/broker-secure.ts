@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, open, readFile } from 'node:fs/promises'
+import { mkdtemp, open, readFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { inspect } from 'node:util'
 import { SECURITY } from '../data-directory/files.js'
 import { DEFAULT_DATA_DIR, locateStore } from '../data-directory/locate.js'
 import { readRecord } from '../data-directory/record.js'
+import { makePrivateDirectory } from '../durable-files.js'
 import { localAddress } from '../message/local-address.js'
 import { createSelfSigned, readBrokerConf } from '../native.js'
 import { renameFile } from '../rename.js'
@@ -135,7 +136,7 @@ function advertisedHosts({ configText = '', host, advertise, outsideAddress }: S
 async function create(directory: string, hosts: readonly string[]): Promise<void> {
   const secrets: Secrets = { admin: await newAdministrator(directory), nameServer: randomCredentials('broker') }
   const { certificate, key } = createSelfSigned([...new Set([SERVER_NAME, '127.0.0.1', '::1', ...hosts])])
-  await mkdir(dirname(directory), { recursive: true })
+  await makePrivateDirectory(dirname(directory))
   const temporary = await mkdtemp(`${directory}-`)
   await writePrivate(join(temporary, 'server.pem'), certificate)
   await writePrivate(join(temporary, 'server.key'), key)

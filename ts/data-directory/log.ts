@@ -4,8 +4,8 @@
  */
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
-import { replaceFile } from '../durable-files.js'
+import { dirname, join, resolve } from 'node:path'
+import { makePrivateDirectory, replaceFile } from '../durable-files.js'
 import { ServerError } from '../errors.js'
 import { type NativeLock, tryLock } from '../native.js'
 import { LOG_OWNER, OWN_LOG, SUPERSEDED } from './files.js'
@@ -110,6 +110,7 @@ export async function withLogLock<T>(
 /** `null` if another store has the lock. */
 async function lockIn(folder: string): Promise<NativeLock | null | undefined> {
   try {
+    await makePrivateDirectory(dirname(folder))
     await mkdir(folder, { recursive: true })
     return tryLock(join(folder, 'lock'))
   } catch {

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { makePrivateDirectory } from '../durable-files.js'
 import type { NativeBrokerConf } from '../native.js'
 import { isInTemporaryDirectory, isTemporaryDirectory } from './temporary-directory.js'
 
@@ -34,7 +35,7 @@ export async function directoryDefaults(conf: NativeBrokerConf): Promise<string>
   if (!existsSync(note)) {
     if (!isInTemporaryDirectory(directory) || existsSync(join(directory, 'commitlog'))) return ''
     const lines = Object.entries(smallFiles(conf)).map(([key, value]) => `${key}=${value}\n`)
-    await mkdir(directory, { recursive: true })
+    await makePrivateDirectory(directory)
     await writeFile(note, lines.join(''))
   }
   // Nothing in it outlasts a power failure. The note does not say that, because a copy may be meant to last.

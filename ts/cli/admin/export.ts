@@ -65,7 +65,7 @@ async function writeFile(terminal: Terminal, path: string, chunks: AsyncIterable
   const temporary = `${path}.${process.pid}.partial`
   const signal = terminal.stopSignal()
   try {
-    const file = await open(temporary, 'w', existing?.mode)
+    const file = await open(temporary, 'w', existing?.mode ?? 0o600)
     try {
       // A file stream would close the descriptor when the export fails, and the second close would hide the cause.
       const write = callbackify((chunk: Buffer, _encoding: BufferEncoding) => file.writeFile(chunk))

@@ -1,7 +1,8 @@
 import type { FileHandle } from 'node:fs/promises'
-import { mkdir, open, readFile } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { ErrorReporter } from '../../diagnostics.js'
+import { makePrivateDirectory } from '../../durable-files.js'
 import { ProtocolError, toError } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { renameFile } from '../../rename.js'
@@ -143,7 +144,7 @@ export class LocalFileOffsetStore extends OffsetStore {
   }
 
   async #replaceFile(directory: string, text: string): Promise<void> {
-    await mkdir(directory, { recursive: true })
+    await makePrivateDirectory(directory)
     await synced(`${this.#path}.tmp`, 'w', file => file.writeFile(text))
     await renameFile(this.#path, `${this.#path}.bak`).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
@@ -174,9 +175,9 @@ async function setAside(path: string, { message }: Error): Promise<string> {
   return `${path} ${kept} (${message})`
 }
 
-/** Opens a file or directory, runs `work` on it, and fsyncs it. */
+/** Opens a file or directory, runs `work` on it, and fsyncs it. A new file is for its owner only. */
 async function synced(path: string, flags: string, work?: (file: FileHandle) => Promise<void>): Promise<void> {
-  const file = await open(path, flags)
+  const file = await open(path, flags, 0o600)
   try {
     await work?.(file)
     await file.sync()
