@@ -2,15 +2,14 @@ import { Command, Option } from 'commander'
 import { resolve } from 'node:path'
 import { toError } from '../errors.js'
 import { localAddress } from '../message/local-address.js'
-import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
 import { addresses, duration, hosts, nonBlank, port, whole } from './arguments.js'
 import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
-import type { ConsoleCommandOptions } from './console.js'
-import { addConsoleOptions, startConsole } from './console.js'
+import type { ConsoleCommandOptions, ServedConsole } from './console.js'
+import { addConsoleOptions, hidesPasswords, startConsole } from './console.js'
 import { type GatewayFlags, type ServedGateway, addGatewayOptions } from './gateway.js'
 import { noEffect } from './ignored-words.js'
 import { RecoveryDisplay } from './recovery-display.js'
@@ -181,7 +180,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
       ? forClients(server, options.advertise)
       : server.nameServerAddress
   let gateway: ServedGateway | undefined
-  let page: Console | undefined
+  let page: ServedConsole | undefined
   try {
     await secure?.writeClientScripts(nameServer)
     gateway = await serveGateway(terminal, server, options, log)
@@ -192,7 +191,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     throw error
   }
   log.warn([...server.warnings, ...ignoredNameServer(terminal, server, nameServer)])
-  printBanner(terminal, server, nameServer, { console: page?.url, gateway: gateway?.url }, secure)
+  printBanner(terminal, server, nameServer, { console: page?.banner, gateway: gateway?.url }, secure)
   log.show()
   await Promise.race([untilStopped(stop), server.panicked])
   if (stop.aborted) {
@@ -257,14 +256,16 @@ async function serveConsole(
   server: Server,
   options: Options,
   secure: SecureSetup | undefined
-): Promise<Console | undefined> {
+): Promise<ServedConsole | undefined> {
   if (!Object.keys(options).some(flag => flag.startsWith('console'))) return undefined
   // Its connections may take descriptors that are kept for the store. A browser opens up to six.
   const maxConnections = 48
+  // A broker with users may have that flag for another reason, such as its TLS, which must not give its data away.
+  const allowUnsecured = server.security.requiresCredentials ? undefined : options.allowUnsecured
   return startConsole(
     terminal,
     [server.nameServerAddress],
-    options,
+    { ...options, allowUnsecured },
     consoleConnection(terminal, server, options, secure),
     maxConnections
   )
@@ -278,11 +279,13 @@ function consoleConnection(
   secure: SecureSetup | undefined
 ): Connection {
   const { credentials = secure?.admin } = connectionOf({}, terminal.env)
-  if (server.security.requiresCredentials && (credentials === undefined || options.consoleLogin === undefined)) {
+  const canLogIn = options.consoleLogin !== undefined || hidesPasswords(options)
+  if (server.security.requiresCredentials && (credentials === undefined || !canLogIn)) {
     throw new Error(
       credentials === undefined
         ? 'the console needs a user of this broker in ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY'
-        : `the console acts as ${credentials.accessKey}, so it needs --console-login and ROCKETMQ_CONSOLE_PASSWORD`
+        : `the console acts as ${credentials.accessKey}, so beyond loopback it needs --console-cert, or ` +
+            '--console-login and ROCKETMQ_CONSOLE_PASSWORD'
     )
   }
   return { credentials, tls: clientTls(terminal, server, options) }

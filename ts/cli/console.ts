@@ -1,9 +1,9 @@
 import type { Command } from 'commander'
-import type { Console, ConsoleOptions } from '../console/console.js'
+import type { ConsoleOptions } from '../console/console.js'
 import { port } from './arguments.js'
 import type { Connection, ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
-import { isLoopback } from '../exposure.js'
+import { checkClosed, isLoopback } from '../exposure.js'
 import { httpsOf, ipAddress, printBanner } from './http-server.js'
 import { type Terminal, untilStopped } from './terminal.js'
 
@@ -15,13 +15,22 @@ export interface ConsoleCommandOptions {
   readonly consoleLogin?: string
   readonly consoleCert?: string
   readonly consoleKey?: string
+  readonly allowUnsecured?: true | undefined
+}
+
+/** A console that runs. */
+export interface ServedConsole {
+  /** Its URL, and how to log in unless the operator has chosen that. */
+  readonly banner: string
+  close(): Promise<void>
 }
 
 const DEFAULT_PORT = 9877
+const DEFAULT_HOST = '127.0.0.1'
 
 const NOTES = `
-Without --console-login, anyone who reaches the port can read all messages, and
-with --console-write also replay, publish, reset offsets and change schedules.`
+A console with credentials has a login: by default, that user and its secret key.
+Beyond loopback it needs --console-login, or credentials and --console-cert.`
 
 /** `rocketmq-native console` */
 export function consoleCommand(terminal: Terminal): Command {
@@ -29,6 +38,7 @@ export function consoleCommand(terminal: Terminal): Command {
     .summary('serve the web console')
     .description('Serves the web console: problems, topics, groups, messages and brokers.')
   return addConsoleOptions(command, `console port, 0 for any free one (default: ${DEFAULT_PORT})`)
+    .option('--allow-unsecured', 'serve anybody without a login, even beyond loopback or with credentials')
     .addHelpText('after', NOTES)
     .action((options: ConsoleCommandOptions & ConnectionFlags) => run(terminal, options))
 }
@@ -44,10 +54,16 @@ export function addConsoleOptions(command: Command, portText: string): Command {
     .option('--console-key <file>', 'its private key (passphrase: ROCKETMQ_TLS_PASSPHRASE)')
 }
 
+/** Whether a password that is typed into the console stays off the network, or is encrypted there. */
+export function hidesPasswords({ consoleHost = DEFAULT_HOST, consoleCert }: ConsoleCommandOptions): boolean {
+  return consoleCert !== undefined || isLoopback(consoleHost)
+}
+
 /**
- * Starts a console for these name servers, and warns if it is unprotected on the network.
+ * Starts a console for these name servers.
  *
  * @param connection how it connects to the cluster; by default from the environment
+ * @throws ConfigError if it would be open to the network
  */
 export async function startConsole(
   terminal: Terminal,
@@ -55,22 +71,40 @@ export async function startConsole(
   options: ConsoleCommandOptions,
   connection: Connection = connectionOf({}, terminal.env),
   maxConnections?: number
-): Promise<Console> {
-  const { consolePort = DEFAULT_PORT, consoleHost: host = '127.0.0.1', consoleWrite: write = false } = options
-  const login = loginOf(terminal, options)
+): Promise<ServedConsole> {
+  const { consolePort = DEFAULT_PORT, consoleHost: host = DEFAULT_HOST, consoleWrite: write = false } = options
+  const chosen = loginOf(terminal, options)
+  const login = chosen ?? defaultLogin(connection, options)
+  checkClosed({
+    name: 'the console',
+    host,
+    hasUsers: login !== undefined,
+    allowUnsecured: options.allowUnsecured === true,
+    remedy: 'pass --console-login <user> with its password in ROCKETMQ_CONSOLE_PASSWORD'
+  })
   const https = await httpsOf(terminal, 'console', options.consoleCert, options.consoleKey)
   const { Admin } = await import('../admin/admin.js')
   const { Console } = await import('../console/console.js')
   // The page shows what fails.
   const admin = new Admin({ namesrvAddr: nameServers, ...connection, onError: () => undefined })
   const page = await Console.start(admin, { host, port: consolePort, write, login, https, maxConnections })
-  if (isLoopback(host)) return page
-  const reachable = 'warning: the console is reachable from the network'
-  if (login === undefined)
-    terminal.printError(`${reachable} without a login, so anyone can read all messages; use --console-login`)
-  else if (https === undefined)
-    terminal.printError(`${reachable} over HTTP, so its password travels in plain text; use --console-cert`)
-  return page
+  if (login !== undefined && !hidesPasswords(options)) {
+    terminal.printError(
+      'warning: the console is reachable from the network over HTTP, so its password travels in plain text; ' +
+        'use --console-cert'
+    )
+  }
+  const hint = login === chosen ? '' : ` (log in as ${login?.username}, with its secret key)`
+  return { banner: page.url + hint, close: () => page.close() }
+}
+
+/**
+ * The console's own credentials: whoever knows them gains nothing by it, and no further secret has to be stored or
+ * printed. Clients only sign with that key, so the console must not be the one that sends it over the network.
+ */
+function defaultLogin({ credentials }: Connection, options: ConsoleCommandOptions): ConsoleOptions['login'] {
+  if (credentials === undefined || options.allowUnsecured || !hidesPasswords(options)) return undefined
+  return { username: credentials.accessKey, password: credentials.secretKey }
 }
 
 function loginOf(terminal: Terminal, { consoleLogin: username }: ConsoleCommandOptions): ConsoleOptions['login'] {
@@ -85,7 +119,7 @@ async function run(terminal: Terminal, options: ConsoleCommandOptions & Connecti
   const stop = terminal.stopSignal()
   terminal.ignoreOutputErrors()
   const page = await startConsole(terminal, options.nameServer, options, connectionOf(options, terminal.env))
-  printBanner(terminal, { 'name server': options.nameServer.join(';'), console: page.url })
+  printBanner(terminal, { 'name server': options.nameServer.join(';'), console: page.banner })
   await untilStopped(stop)
   await page.close()
 }

@@ -4,14 +4,13 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { startConsole } from '../../../ts/cli/console.js'
-import { Terminal } from '../../../ts/cli/terminal.js'
-import { Console } from '../../../ts/console/console.js'
 import { type Server, startServer } from '../../../ts/index.js'
 import { Cli } from '../../support/cli.js'
-import { MemoryIo } from '../../support/memory-io.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
+
+const CREDENTIALS = ['--access-key', 'shop', '--secret-key', 'sesame']
+const HTTPS = ['--console-cert', tlsFixture('server.pem'), '--console-key', tlsFixture('server.key')]
 
 function statusOf(url: string, auth?: string, method = 'GET'): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
@@ -33,10 +32,7 @@ describe('the login of the console', () => {
     })
 
   it('guards the page and every route, over HTTPS', async () => {
-    await using page = run(
-      ['--console-login', 'ops', '--console-cert', tlsFixture('server.pem'), '--console-key', tlsFixture('server.key')],
-      'sesame'
-    )
+    await using page = run(['--console-login', 'ops', ...HTTPS], 'sesame')
     await page.untilServing()
     const [url] = /https:\S+/.exec(page.stdout)!
     for (const path of ['/', '/api/brokers']) {
@@ -58,11 +54,38 @@ describe('the login of the console', () => {
     await wrongKey.failsWith(/client\.key: .*mismatch/)
   })
 
-  it('is missed at start-up when the console is reachable from the network', async t => {
-    t.mock.method(Console, 'start', async () => undefined)
-    const io = new MemoryIo()
-    await startConsole(new Terminal(io), [server.nameServerAddress], { consoleHost: '0.0.0.0' })
-    assert.match(io.stderr.text, /reachable from the network without a login/)
+  it('is needed beyond loopback, unless the console is opened on purpose', async () => {
+    // Reserved for documentation, so a console that passes the check then fails to bind it.
+    const foreign = ['--console-host', '192.0.2.1']
+    await run(foreign).failsWith(/--console-login.*--allow-unsecured/)
+    await run([...foreign, '--allow-unsecured']).failsWith(/cannot listen/)
+    await run([...foreign, '--console-login', 'ops'], 'sesame').failsWith(/cannot listen/)
+    // Its own secret key does not cross the network in plain text.
+    await run([...foreign, ...CREDENTIALS]).failsWith(/--console-login/)
+    await run([...foreign, ...CREDENTIALS, ...HTTPS]).failsWith(/cannot listen/)
+  })
+
+  it('is by default the user as which the console acts', async () => {
+    await using page = run([...CREDENTIALS, ...HTTPS])
+    await page.untilServing()
+    const [url] = /https:\S+/.exec(page.stdout)!
+    assert.deepEqual([await statusOf(url), await statusOf(url, 'shop:sesame')], [401, 200])
+    assert.match(page.stdout, /log in as shop/)
+    assert.doesNotMatch(page.stdout + page.stderr, /sesame/)
+
+    await using open = run([...CREDENTIALS, ...HTTPS, '--allow-unsecured'])
+    await open.untilServing()
+    assert.equal(await statusOf(/https:\S+/.exec(open.stdout)![0]), 200)
+  })
+
+  it('stays in a broker with users, whatever --allow-unsecured is for', async () => {
+    using directory = new TemporaryDirectory()
+    const words = ['broker', '--port', '0', '--name-server-port', '0', '--data', directory.path, '--auth']
+    const env = { ROCKETMQ_ACCESS_KEY: 'admin', ROCKETMQ_SECRET_KEY: 'the-secret-of-admin' }
+    await using broker = new Cli([...words, '--allow-unsecured', '--console-port', '0', ...HTTPS], env)
+    await broker.untilServing()
+    const url = `${/https:\S+/.exec(broker.stdout)![0]}/api/topics`
+    assert.deepEqual([await statusOf(url), await statusOf(url, 'admin:the-secret-of-admin')], [401, 200])
   })
 })
 

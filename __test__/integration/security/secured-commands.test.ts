@@ -97,7 +97,9 @@ describe('commands on a secured broker', () => {
   it('serve the console', async () => {
     await using page = new Cli(['console', '--console-port', '0'], secured())
     await page.untilServing()
-    const response = await fetch(`${/http:\S+/.exec(page.stdout)![0]}/api/brokers`)
+    const { ROCKETMQ_ACCESS_KEY, ROCKETMQ_SECRET_KEY } = secured()
+    const headers = { authorization: `Basic ${btoa(`${ROCKETMQ_ACCESS_KEY}:${ROCKETMQ_SECRET_KEY}`)}` }
+    const response = await fetch(`${/http:\S+/.exec(page.stdout)![0]}/api/brokers`, { headers })
     assert.match(await response.text(), /"version":"\d+\.\d+\.\d+"/)
   })
 })

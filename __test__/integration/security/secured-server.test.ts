@@ -148,7 +148,7 @@ describe('the broker command', () => {
     for (const name of ['client.env', 'credentials.json', 'server.key', '../config/users.json']) {
       if (process.platform !== 'win32') assert.equal(statSync(file(name)).mode & 0o777, 0o600, name)
     }
-    await broker(directory, ['--console-port', '0']).failsWith(/--console-login/)
+    await broker(directory, ['--console-host', '192.0.2.1']).failsWith(/--console-login/)
     writeFileSync(file('credentials.json'), '{')
     await broker(directory, []).failsWith(/credentials\.json/)
   })
