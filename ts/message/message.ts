@@ -620,7 +620,8 @@ function blankProperty(name: unknown, value: unknown): InvalidArgumentError {
   )
 }
 
-const MAX_DEDUPLICATION_ID_BYTES = 256
+/** In UTF-8. */
+export const MAX_DEDUPLICATION_ID_BYTES = 256
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** An empty id is probably a missing value, and the broker would ignore it. */

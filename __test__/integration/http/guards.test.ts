@@ -108,6 +108,20 @@ describe('the gateway', () => {
     assert.equal((await call(gateway, MESSAGES, { body: 'x' })).status, 201)
   })
 
+  it("keeps each user's deduplication ids apart, however they are given", async () => {
+    await using gateway = await start()
+    const send = async (user: string, key: string) =>
+      (await call(gateway, MESSAGES, { body: 'x', headers: { ...as(user), 'idempotency-key': key } })).status
+    for (const key of ['order-7', 'k'.repeat(256)])
+      assert.deepEqual([await send('admin', key), await send('shop', key), await send('shop', key)], [201, 201, 200])
+
+    const body = JSON.stringify({ body: 'x', deduplicationId: 'user=shop:in-a-line' })
+    assert.equal((await call(gateway, '/v1/topics/Orders/batches', { body, headers: as('admin') })).status, 200)
+    const property = `${MESSAGES}?properties[__DEDUPLICATION_ID]=user%3Dshop:as-a-property`
+    assert.equal((await call(gateway, property, { body: 'x', headers: as('admin') })).status, 201)
+    assert.deepEqual([await send('shop', 'in-a-line'), await send('shop', 'as-a-property')], [201, 201])
+  })
+
   it('answers a probe with HEAD', async () => {
     await using gateway = await start()
     const response = await fetch(`${gateway.url}/health`, { method: 'HEAD' })

@@ -11,6 +11,7 @@ import { IDEMPOTENCY_KEY, idempotencyKey } from './fields.js'
 import type { Line } from './lines.js'
 import { LINE_FIELDS, MAX_LINES, readLines } from './lines.js'
 import type { Stored } from './outcome.js'
+import { scopeToUser } from './scope.js'
 import { traceOf } from './trace.js'
 import { STORED_SCHEMA, sendProblem, storedOf } from './outcome.js'
 
@@ -74,6 +75,7 @@ export const SEND_BATCH: Route = {
     const { maxMessageSize } = call.shared.config
     const lines = readLines(await call.body(SIZE_FACTOR * maxMessageSize), { topic, key, maxMessageSize })
     addTrace(lines, call)
+    for (const { message } of lines) scopeToUser(message, call.caller)
     const producer = await call.caller.client(PRODUCER)
     const [delayed, atOnce] = [lines.filter(({ isDelayed }) => isDelayed), lines.filter(({ isDelayed }) => !isDelayed)]
     // A broker takes no delay in a list.

@@ -21,7 +21,8 @@ export const FIELDS = {
 export const IDEMPOTENCY_KEY = {
   name: 'Idempotency-Key',
   in: 'header',
-  description: "The message's deduplication id, quoted or bare. Apache's broker refuses a send that has one.",
+  description:
+    "The message's deduplication id, quoted or bare. Each user has its own. Apache's broker refuses a send that has one.",
   schema: { type: 'string', minLength: 1 }
 }
 

@@ -1,6 +1,7 @@
 /** Sends the body of a request as one message. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { quotedName } from '../../errors.js'
+import { Message } from '../../message/message.js'
 import { MessageConst } from '../../message/properties.js'
 import type { Route } from '../call.js'
 import { PRODUCER } from '../callers.js'
@@ -9,6 +10,7 @@ import { invalid } from '../problem.js'
 import { NO_DATA, eventProperties } from './cloud-events.js'
 import { FIELDS, IDEMPOTENCY_KEY, checkPriority, idempotencyKey } from './fields.js'
 import { STORED_SCHEMA, sendProblem, storedOf } from './outcome.js'
+import { scopeToUser } from './scope.js'
 import { traceOf } from './trace.js'
 
 const BYTES = 'application/octet-stream'
@@ -35,7 +37,7 @@ export const SEND_MESSAGE: Route = {
       }
     },
     responses: {
-      200: { description: 'An earlier send with this Idempotency-Key has stored it.', content },
+      200: { description: 'An earlier send of this user with this Idempotency-Key has stored it.', content },
       201: { description: 'It is stored.', content },
       202: { description: 'It is stored, but not flushed or replicated in time. `sendStatus` says which.', content }
     }
@@ -52,10 +54,12 @@ export const SEND_MESSAGE: Route = {
     const properties = withTrace(given, headers)
     const data = await call.body(call.shared.config.maxMessageSize)
     const body = event !== undefined && data.length === 0 ? NO_DATA : data
+    const message = new Message(Object.assign(fields, { topic, body, properties, deduplicationId }))
+    scopeToUser(message, caller)
     const producer = await caller.client(PRODUCER)
     await endOfRound()
     try {
-      const stored = storedOf(await producer.send(Object.assign(fields, { topic, body, properties, deduplicationId })))
+      const stored = storedOf(await producer.send(message))
       call.respond(stored.status, stored)
     } catch (error) {
       throw sendProblem(error, topic)
