@@ -18,9 +18,14 @@ export interface Listener {
   readonly remedy: string
 }
 
+/** Whether the rule applies to a listener, for one that has to find out first whether it has users. */
+export function needsUsers({ host, allowUnsecured }: Pick<Listener, 'host' | 'allowUnsecured'>): boolean {
+  return !allowUnsecured && !isLoopback(host)
+}
+
 /** @throws ConfigError if anybody on the network could use it, and nobody has asked for that */
 export function checkClosed({ name, host, hasUsers, allowUnsecured, remedy }: Listener): void {
-  if (hasUsers || allowUnsecured || isLoopback(host)) return
+  if (hasUsers || !needsUsers({ host, allowUnsecured })) return
   throw new ConfigError(
     `${name} would listen on ${host} without users, so anybody on the network could use it; ${remedy}, or pass ` +
       '--allow-unsecured (the option allowUnsecured) to leave it open'

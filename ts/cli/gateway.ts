@@ -24,6 +24,7 @@ export interface GatewayFlags {
   readonly gatewayMaxPolls?: number
   readonly gatewayMaxStreams?: number
   readonly gatewayMaxUsers?: number
+  readonly allowUnsecured?: true | undefined
 }
 
 /** A gateway whose shutdown also ends its log. */
@@ -47,6 +48,7 @@ export function gatewayCommand(terminal: Terminal): Command {
     .summary('send, receive and follow messages over HTTP')
     .description('Serves an HTTP API that sends, receives and follows messages.')
     .addOption(new Option('--namespace <name>', 'namespace of all topics and groups').env('ROCKETMQ_NAMESPACE'))
+    .option('--allow-unsecured', 'beyond loopback, serve callers without a user too, if the brokers do')
   // They are still parsed, so that the error can say why they are refused.
   for (const option of command.options) if (CREDENTIAL_FLAGS.includes(option.long!)) option.hideHelp()
   return addGatewayOptions(command, { port: String(DEFAULT_PORT), connections: '20000' })
@@ -82,7 +84,7 @@ function hasCert({ gatewayCert }: GatewayFlags): boolean {
 }
 
 /**
- * Starts a gateway, and warns if it is unprotected on the network.
+ * Starts a gateway, and warns if it is on the network without HTTPS.
  *
  * @param warn prints a warning
  */
@@ -104,6 +106,7 @@ export async function serveGateway(
     onError: failures.report,
     host,
     port: flags.gatewayPort ?? DEFAULT_PORT,
+    allowUnsecured: flags.allowUnsecured,
     https,
     // Parsed here too, so that an error names the flag.
     origins: GATEWAY_OPTIONS.origins.parse('--gateway-origin', gatewayOrigin),

@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Admin } from '../admin/admin.js'
 import { InvalidArgumentError, NotSupportedError, RouteError, ServerError, toError } from '../errors.js'
+import { Turns } from '../http/turns.js'
 import type { Api } from './api.js'
 import { apiOf } from './api.js'
 import { COMMON_HEADERS, contentSecurityPolicy, refusal, writeRefusal } from './guards.js'
@@ -59,12 +60,14 @@ export class Console {
     this.#token = write ? randomBytes(32).toString('hex') : undefined
     const root = dirname(require.resolve('rocketmq-native/package.json'))
     this.#page = readFileSync(join(root, 'dist/console/page.html'), 'utf8')
-    const limits = { maxHeaderSize: MAX_HEADER_BYTES }
+    // Node.js would refuse a missing Host or an unknown Expect itself, and those responses would not take turns.
+    const limits = { maxHeaderSize: MAX_HEADER_BYTES, requireHostHeader: false }
     this.#server = https === undefined ? createServer(limits) : createHttpsServer({ ...limits, ...https })
     if (maxConnections !== undefined) this.#server.maxConnections = maxConnections
-    this.#server.on('request', (request, response) => {
+    const listener = new Turns().of((request, response) => {
       this.#handle(request, response).catch((error: unknown) => fail(response, toError(error)))
     })
+    this.#server.on('request', listener).on('checkExpectation', listener)
   }
 
   /**
@@ -111,7 +114,7 @@ export class Console {
       return sendJson(response, 401, { error: 'this console requires a login' })
     }
     const pathname = url.replace(/\?.*/s, '')
-    const query = new Query(new URLSearchParams(url.slice(pathname.length)))
+    const query = new Query(url.slice(pathname.length))
     const signal = closeSignal(response)
     const [read, write] = [this.#api.reads.get(pathname), this.#api.writes.get(pathname)]
     const allowed = write === undefined ? 'GET' : 'POST'

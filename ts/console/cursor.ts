@@ -12,6 +12,9 @@ export type Cursor = ReadonlyMap<string, number>
 
 /** Of the JSON of a cursor. That is enough for several brokers with the most queues that a topic can have. */
 const MAX_CURSOR_BYTES = 8 * 1024 * 1024
+const MAX_CURSOR_QUEUES = 4 * 65_536
+/** One entry of that JSON, after the bracket or comma that precedes it. */
+const ENTRY = /(?:^\[|(?!^),)(\["(?:[^"\\]|\\.){0,1024}",-?\d{1,15}\])/gy
 
 /** A position in a queue, within its stored range. */
 export interface Position {
@@ -72,13 +75,23 @@ export function cursorOf(query: Query): Cursor | undefined {
   const text = query.optional('cursor')
   if (text === undefined) return undefined
   try {
-    const entries = JSON.parse(jsonOf(text)) as [string, number][]
-    if (entries.every(([key, offset]) => typeof key === 'string' && Number.isSafeInteger(offset)))
-      return new Map(entries)
+    return parseCursor(jsonOf(text))
   } catch {
-    // Reported below.
+    throw new InvalidArgumentError('cursor must be a value from an earlier response')
   }
-  throw new InvalidArgumentError('cursor must be a value from an earlier response')
+}
+
+/** Entry by entry, because a short URL can inflate to JSON that takes hundreds of megabytes once it is parsed. */
+function parseCursor(json: string): Cursor {
+  const cursor = new Map<string, number>()
+  let [count, end] = [0, 0]
+  for (const [matched, entry] of json.matchAll(ENTRY)) {
+    if (++count > MAX_CURSOR_QUEUES) break
+    cursor.set(...(JSON.parse(entry!) as [string, number]))
+    end += matched.length
+  }
+  if (json.slice(end) !== (count === 0 ? '[]' : ']')) throw new Error('it is no list of queues and offsets')
+  return cursor
 }
 
 /** A link that was saved from an earlier release has the JSON itself. */

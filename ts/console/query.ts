@@ -1,11 +1,17 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 
+/** More than the properties that fit into a message. */
+const MAX_PARAMETERS = 10_000
+
 /** The query parameters of a request. */
 export class Query {
   readonly #parameters: URLSearchParams
 
-  constructor(parameters: URLSearchParams) {
-    this.#parameters = parameters
+  /** @throws InvalidArgumentError if it has too many parameters */
+  constructor(text: string) {
+    if (text.split('&', MAX_PARAMETERS + 1).length > MAX_PARAMETERS)
+      throw new InvalidArgumentError(`a URL may have ${MAX_PARAMETERS} parameters`)
+    this.#parameters = new URLSearchParams(text)
   }
 
   /** @throws InvalidArgumentError when it is missing or empty */

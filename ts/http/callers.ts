@@ -96,9 +96,11 @@ export class Callers {
   /**
    * The caller of a request, which has to {@link leave} afterwards.
    *
-   * @throws Problem if the header is malformed, its address has guessed too often, or there is no room
+   * @throws Problem if the header is malformed or is missing where it is needed, its address has guessed too often, or there is no room
    */
   enter(authorization: string | undefined, address: string): Caller {
+    if (!authorization && this.#config.needsUsers)
+      throw new Problem('unauthenticated', 'the gateway needs a user and password, sent with Basic authentication')
     const known = this.#known.get(authorization ?? '')
     if (authorization !== undefined && known?.isAccepted !== true) this.#checkThrottle(address)
     const caller = known ?? this.#add(authorization)
@@ -125,7 +127,8 @@ export class Callers {
     const attempt = async (): Promise<void> => {
       this.#checkThrottle(address)
       await logIn().catch((error: unknown) => {
-        this.#throttle.noteFailure(address, `${credentials.accessKey}:${credentials.secretKey}`)
+        if (error instanceof Problem && error.code === 'unauthenticated')
+          this.#throttle.noteFailure(address, `${credentials.accessKey}:${credentials.secretKey}`)
         throw error
       })
     }

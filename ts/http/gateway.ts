@@ -13,12 +13,13 @@ import { Call, respond } from './call.js'
 import { Callers } from './callers.js'
 import { endStream, isWorthReconnecting } from './events.js'
 import { allowPreflight, checkHost, checkOrigin } from './guards.js'
-import { logIn } from './login.js'
+import { checkBrokersClosed, logIn } from './login.js'
 import { OPENAPI_PATH, openApi } from './openapi.js'
 import type { GatewayConfig, GatewayOptions } from './options.js'
 import { readGatewayOptions } from './options.js'
 import { Problem, invalid, problemOf } from './problem.js'
 import { routeOf } from './routes.js'
+import { Turns } from './turns.js'
 import { UploadRoom } from './upload-room.js'
 
 const SERVER_OPTIONS = {
@@ -53,19 +54,23 @@ export class Gateway implements AsyncDisposable {
     this.#server =
       https === undefined ? createServer(SERVER_OPTIONS) : createHttpsServer({ ...SERVER_OPTIONS, ...https })
     this.#server.maxConnections = config.maxConnections
-    this.#server.on('request', (request, response) => this.#handle(request, response))
+    const turns = new Turns()
+    const serve = turns.of((request, response) => this.#handle(request, response))
+    this.#server.on('request', serve)
     this.#server.on('drop', () => {
       report(new BusyError(`it has ${config.maxConnections} connections (maxConnections)`), 'accepting a connection')
     })
     this.#server.on('clientError', (error, socket) => this.#onMalformed(error, socket))
-    this.#server.on('checkExpectation', (request, response) => {
+    const refuse = turns.of((request, response) => {
       this.#fail(request, response, invalid('the only expectation that it knows is 100-continue'))
     })
+    this.#server.on('checkExpectation', refuse)
     this.#callers = new Callers(config, report)
   }
 
   /** @internal */
   static async start(config: GatewayConfig): Promise<Gateway> {
+    if (config.needsUsers) await checkBrokersClosed(config)
     let gateway: Gateway | undefined
     try {
       gateway = new Gateway(config)
@@ -165,8 +170,7 @@ export class Gateway implements AsyncDisposable {
 
   #onMalformed(error: Error, socket: Duplex): void {
     if (!socket.writable) return void socket.destroy()
-    const earlier = [...this.#calls].filter(({ request }) => request.socket === socket && request.complete)
-    const last = earlier.at(-1)?.response
+    const last = [...this.#calls].find(({ request }) => request.socket === socket && request.complete)?.response
     if (last === undefined) return refuseMalformed(error, socket)
     // The bytes came after a whole request, which may have had its effect. Its caller must get its own response.
     if (last.headersSent) socket.destroy()
@@ -192,7 +196,8 @@ export class Gateway implements AsyncDisposable {
  * await fetch(`${gateway.url}/v1/topics/Orders/messages?tags=paid`, { method: 'POST', body: '{"id":7}' })
  * ```
  *
- * @throws ConfigError if an option is unknown or invalid; ServerError if it cannot listen
+ * @throws ConfigError if an option is unknown or invalid, or if `host` is beyond loopback and a broker serves clients
+ *   without a user, unless `allowUnsecured` is set; ServerError if it cannot listen
  */
 export async function startGateway(options: GatewayOptions = {}): Promise<Gateway> {
   return Gateway.start(readGatewayOptions(options))

@@ -4,33 +4,110 @@ import type { ClientInstance } from '../client/client-instance.js'
 import { encodeHeartbeat } from '../client/heartbeat.js'
 import { wrapNamespace } from '../client/namespace.js'
 import { BrokerError } from '../errors.js'
+import { checkClosed } from '../exposure.js'
 import { RequestCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { parseClusterInfo } from '../route/topic-route-data.js'
 import { Brokers } from './brokers.js'
-import type { Caller } from './callers.js'
-import { deniedAccess, problemOf } from './problem.js'
+import { Caller } from './callers.js'
+import type { GatewayConfig } from './options.js'
+import { Problem, deniedAccess, problemOf } from './problem.js'
+
+const REMEDY = 'make the brokers require users, as with --secure or --auth'
+
+/**
+ * Refuses the start of a gateway in front of a broker that serves clients without a user. A cluster that cannot be
+ * asked does not hold the start up, because {@link logIn} asks again for each caller.
+ *
+ * @throws ConfigError
+ */
+export async function checkBrokersClosed(config: GatewayConfig): Promise<void> {
+  const isOpen = await withoutUser(config, async instance => {
+    const addresses = await allBrokers(instance)
+    await Promise.any(addresses.map(address => checkServesWithoutUser(instance, address)))
+  }).then(
+    () => true,
+    () => false
+  )
+  const { host, allowUnsecured } = config
+  checkClosed({ name: 'the gateway', host, hasUsers: !isOpen, allowUnsecured, remedy: REMEDY })
+}
 
 /**
  * Sets `isAccepted` if a broker accepts the caller. While none can be asked, the request goes on and meets that
- * failure itself.
+ * failure itself, unless the gateway needs users.
  *
- * @throws Problem if a broker refuses the user or the password, or needs them
+ * @throws Problem if a broker refuses the user or the password, or needs them; or if the gateway needs users, and no
+ *   broker has checked this one
  */
 export async function logIn(caller: Caller, topic: string): Promise<void> {
   try {
     const { instance, config } = await caller.client(Brokers.KIND)
-    const address = await anyBroker(instance, wrapNamespace(config.namespace, topic))
-    if (address === undefined) return
-    // Without a group it needs no permission.
-    const heartbeat = encodeHeartbeat(instance.clientId, [], [])
-    await instance.brokerApi.heartbeat(address, heartbeat, instance.waitOptions()).catch(async (error: unknown) => {
-      const mayBeWhitelisted = caller.options.credentials === undefined && needsUser(error)
-      if (!mayBeWhitelisted || !(await takesSendsWithoutUser(instance, address))) throw error
-    })
+    const addresses = await brokersOf(instance, wrapNamespace(config.namespace, topic))
+    const [first] = addresses
+    if (first === undefined) throw new Error('the name servers know no broker')
+    if (caller.config.needsUsers) await checkPassword(caller.config, instance, addresses)
+    else if (caller.options.credentials === undefined) await checkServesWithoutUser(instance, first)
+    else await sendHeartbeat(instance, first)
     caller.isAccepted = true
+  } catch (cause) {
+    if (needsUser(cause)) throw problemOf(cause, `topic ${topic}`)
+    if (caller.config.needsUsers)
+      throw new Problem('unavailable', 'no broker has checked the user and password; try again', { cause })
+  }
+}
+
+/**
+ * Asks one broker after another, until one has accepted this user and refused a client without any. A broker without
+ * users accepts every password, and may have lost its users since the gateway has started.
+ */
+async function checkPassword(config: GatewayConfig, user: ClientInstance, addresses: readonly string[]): Promise<void> {
+  let failure: unknown
+  for (const address of addresses) {
+    try {
+      await sendHeartbeat(user, address)
+      const hasUsers = await withoutUser(config, nobody => refusesHeartbeat(nobody, address))
+      if (hasUsers) return
+      throw new Error(`broker ${address} has no users, so the gateway serves no new caller; ${REMEDY}`)
+    } catch (error) {
+      if (needsUser(error)) throw error
+      failure = error
+    }
+  }
+  throw failure
+}
+
+async function withoutUser<T>(config: GatewayConfig, ask: (instance: ClientInstance) => Promise<T>): Promise<T> {
+  const nobody = new Caller(config, undefined)
+  try {
+    return await ask((await nobody.client(Brokers.KIND)).instance)
+  } finally {
+    await nobody.close()
+  }
+}
+
+/** Without a group it needs no permission. */
+async function sendHeartbeat(instance: ClientInstance, address: string): Promise<void> {
+  await instance.brokerApi.heartbeat(address, encodeHeartbeat(instance.clientId, [], []), instance.waitOptions())
+}
+
+/** Whether the broker refuses it for its lack of a user. @throws any other failure */
+async function refusesHeartbeat(nobody: ClientInstance, address: string): Promise<boolean> {
+  try {
+    await sendHeartbeat(nobody, address)
+    return false
   } catch (error) {
-    if (needsUser(error)) throw problemOf(error, `topic ${topic}`)
+    if (needsUser(error)) return true
+    throw error
+  }
+}
+
+/** @throws the broker's refusal, or any other failure */
+async function checkServesWithoutUser(nobody: ClientInstance, address: string): Promise<void> {
+  try {
+    await sendHeartbeat(nobody, address)
+  } catch (error) {
+    if (!needsUser(error) || !(await takesSendsWithoutUser(nobody, address))) throw error
   }
 }
 
@@ -47,15 +124,24 @@ function takesSendsWithoutUser(instance: ClientInstance, address: string): Promi
   )
 }
 
-/** One of the topic if that exists, because a proxy does not list the cluster. */
-async function anyBroker(instance: ClientInstance, topic: string): Promise<string | undefined> {
-  const { nameServerApi } = instance
-  const route = await nameServerApi.getTopicRoute(topic, instance.waitOptions())
-  if (route !== undefined) return firstAddress(route.brokerDatas)
-  const { body } = await nameServerApi.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, instance.waitOptions())
-  return firstAddress(parseClusterInfo(body))
+/** The brokers of the topic, or all if it does not exist. */
+async function brokersOf(instance: ClientInstance, topic: string): Promise<readonly string[]> {
+  const route = await instance.nameServerApi.getTopicRoute(topic, instance.waitOptions())
+  return route === undefined ? allBrokers(instance) : addressesOf(route.brokerDatas)
 }
 
-function firstAddress(brokers: readonly BrokerData[]): string | undefined {
-  return brokers.flatMap(({ brokerAddrs }) => [...brokerAddrs.values()])[0]
+async function allBrokers(instance: ClientInstance): Promise<readonly string[]> {
+  const { nameServerApi } = instance
+  try {
+    const { body } = await nameServerApi.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, instance.waitOptions())
+    return addressesOf(parseClusterInfo(body))
+  } catch (error) {
+    // A proxy does not list the cluster, and takes the requests for its brokers itself.
+    if (error instanceof BrokerError) return nameServerApi.nameServers.addresses
+    throw error
+  }
+}
+
+function addressesOf(brokers: readonly BrokerData[]): string[] {
+  return brokers.flatMap(({ brokerAddrs }) => [...brokerAddrs.values()])
 }

@@ -1,9 +1,10 @@
 import { isIP } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import { CLIENT_OPTIONS } from '../client/client-config.js'
+import { CLIENT_OPTIONS, nameServerSource } from '../client/client-config.js'
 import { ConfigError, quoted } from '../errors.js'
+import { needsUsers } from '../exposure.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
-import { custom, int, readOptions, timeMs } from '../options.js'
+import { bool, custom, int, readOptions, timeMs } from '../options.js'
 
 const MIB = 1024 * 1024
 
@@ -14,6 +15,12 @@ export const GATEWAY_OPTIONS = {
     if (typeof given === 'string' && isIP(given) !== 0) return given
     throw new ConfigError(`option ${key} must be an IP address, not ${quoted(given)}`)
   }),
+  /**
+   * Lets a gateway beyond loopback serve whomever the brokers serve. Without it, each caller there needs a user whose
+   * password a broker has checked.
+   * @default false
+   */
+  allowUnsecured: bool(false),
   /** The port to listen on; 0 takes a free one. @default 0 */
   port: int(0, 0, 65_535),
   /** Serves HTTPS with this `cert` and `key` in PEM, and the key's `passphrase`. @default plain HTTP */
@@ -66,9 +73,13 @@ export type ConnectionOptions = Pick<OptionsInput<typeof CLIENT_OPTIONS>, (typeo
 /** The options of `startGateway()`. @interface */
 export type GatewayOptions = OptionsInput<typeof GATEWAY_OPTIONS> & ConnectionOptions
 
-export type GatewayConfig = OptionsOf<typeof GATEWAY_OPTIONS> & { readonly connection: ConnectionOptions }
+export type GatewayConfig = OptionsOf<typeof GATEWAY_OPTIONS> & {
+  readonly connection: ConnectionOptions
+  /** Whether it serves only callers whose password a broker has checked. */
+  readonly needsUsers: boolean
+}
 
-/** @throws ConfigError if an option is unknown or invalid */
+/** @throws ConfigError if an option is unknown or invalid, or no name server is given */
 export function readGatewayOptions(given: GatewayOptions): GatewayConfig {
   if (typeof given === 'object' && given !== null && 'credentials' in given) {
     throw new ConfigError('a gateway has no credentials of its own: each caller sends a user and password with Basic')
@@ -76,7 +87,10 @@ export function readGatewayOptions(given: GatewayOptions): GatewayConfig {
   const ofClients = Object.fromEntries(CONNECTION_OPTIONS.map(name => [name, CLIENT_OPTIONS[name]]))
   const config = readOptions('startGateway()', { ...ofClients, ...GATEWAY_OPTIONS }, given)
   // Unparsed, because each client reads them again.
-  return { ...config, connection: Object.fromEntries(CONNECTION_OPTIONS.map(name => [name, given[name]])) }
+  const connection = Object.fromEntries(CONNECTION_OPTIONS.map(name => [name, given[name]]))
+  // Its clients start on first use, which is too late for this mistake.
+  nameServerSource(readOptions('startGateway()', CLIENT_OPTIONS, connection))
+  return { ...config, connection, needsUsers: needsUsers(config) }
 }
 
 function listOf(key: string, given: readonly string[], isValid: (text: string) => boolean, example: string): string[] {

@@ -88,7 +88,7 @@ const bodiesIn = async (topic: string, count: number): Promise<string[]> =>
   (await stored(topic, count)).map(({ body }) => String(body))
 const placeOf = ({ queueId, queueOffset }: Pick<MessageRow, 'queueId' | 'queueOffset'>) => `${queueId}:${queueOffset}`
 const page = (by: Admin, parameters: Record<string, string>) =>
-  readBack(by, 'Wide', endOf(new Query(new URLSearchParams(parameters))), {})
+  readBack(by, 'Wide', endOf(new Query(new URLSearchParams(parameters).toString())), {})
 const placesOf = (messages: MessageExt[]): string[] =>
   messages.map(({ queueId, queueOffset }) => placeOf({ queueId, queueOffset: queueOffset.toNumber() }))
 const sendWide = (orderingKey?: string) => producer.send({ topic: 'Wide', body: 'x'.repeat(KIB), orderingKey })

@@ -142,6 +142,29 @@ for (const [what, bodyOf, limit] of [
   })
 }
 
+it('refuses a batch whose lines have too many properties together', async () => {
+  const lineOf = (at: number): string => {
+    const names = Array.from({ length: 1_500 }, (_, index) => (at * 1_500 + index).toString(36))
+    return `{"body":"x","properties":{${names.map(name => `"p${name}":"x"`).join(',')}}}\n`
+  }
+  const body = Array.from({ length: 800 }, (_, at) => lineOf(at)).join('')
+  const { status, detail } = await ask('POST', '/batches', '', body)
+  assert.equal(status, 413)
+  assert.match(detail, /500000 properties/)
+})
+
+it('refuses a batch of short lines that fills the largest body', async () => {
+  const { status, detail } = await ask('POST', '/batches', '', '{"body":"x"}\n'.repeat(LARGEST / 13))
+  assert.equal(status, 413)
+  assert.match(detail, /10000 messages/)
+})
+
+it('refuses a list of handles that fills the largest body', async () => {
+  const { status, detail } = await ask('POST', '/groups/{group}/settle', '', `{"fail":[${'{},'.repeat(340_000)}{}]}`)
+  assert.equal(status, 400)
+  assert.match(detail, /32768 values/)
+})
+
 it('takes a body in which each byte is a chunk of its own', async () => {
   const socket = connect(Number(new URL(url).port), '127.0.0.1')
   const head =

@@ -3,7 +3,7 @@ import { checkMessage } from '../../client/validators.js'
 import { quotedName, toError } from '../../errors.js'
 import type { MessageInit } from '../../message/message.js'
 import { Message } from '../../message/message.js'
-import { endOfValue, parseChecked } from '../../message/json-input.js'
+import { endOfValue, isObject, parseChecked } from '../../message/json-input.js'
 import { ONE_OBJECT_A_LINE, bodyOf } from '../../message/message-json.js'
 import { MAX_PROPERTIES_BYTES } from '../../message/properties.js'
 import { suggestion } from '../../options.js'
@@ -13,6 +13,8 @@ import { FIELDS, MAX_INT, checkPriority } from './fields.js'
 import type { Stored } from './outcome.js'
 
 export const MAX_LINES = 10_000
+/** Of all lines together. A short property takes many times its size once it is parsed. */
+const MAX_PROPERTIES = 500_000
 /** The client and the broker add properties of their own. */
 const MAX_FIELD_BYTES = MAX_PROPERTIES_BYTES - 1_024
 /** A character has at most three bytes, so a shorter line cannot exceed a limit in bytes. */
@@ -45,11 +47,16 @@ interface Batch {
 export function readLines(body: Buffer, batch: Batch): Line[] {
   const lines: Line[] = []
   const text = textOfBody(body)
+  let properties = 0
   for (let start = nextValue(text, 0); start < text.length;) {
     if (lines.length === MAX_LINES) throw new Problem('too-large', `a batch may have ${MAX_LINES} messages`)
     try {
       const end = endOfValue(text, start)
-      lines.push(readLine(text.slice(start, end), batch, lines.length))
+      const json = text.slice(start, end)
+      const fields = parseChecked(json, ONE_OBJECT_A_LINE)
+      if (isObject(fields['properties'])) properties += Object.keys(fields['properties']).length
+      if (properties > MAX_PROPERTIES) throw new Problem('too-large', `a batch may have ${MAX_PROPERTIES} properties`)
+      lines.push(readLine(fields, json.length, batch, lines.length))
       start = nextValue(text, end)
     } catch (error) {
       const code = error instanceof Problem ? error.code : 'invalid-request'
@@ -73,8 +80,13 @@ function lineNumberAt(text: string, index: number): number {
   return number
 }
 
-function readLine(json: string, { topic, key, maxMessageSize }: Batch, index: number): Line {
-  const fields = parseChecked(json, ONE_OBJECT_A_LINE)
+/** @param length of its JSON, in characters */
+function readLine(
+  fields: Record<string, unknown>,
+  length: number,
+  { topic, key, maxMessageSize }: Batch,
+  index: number
+): Line {
   checkFields(fields)
   const body = bodyOf(fields)
   if ('bodyBase64' in fields) delete fields['bodyBase64']
@@ -85,7 +97,7 @@ function readLine(json: string, { topic, key, maxMessageSize }: Batch, index: nu
   const init = fields as unknown as MessageInit // Safe because `Message` checks the type of each field.
   checkPriority(init)
   const message = new Message(init, body)
-  const maxBytes = json.length * BYTES_PER_CHARACTER
+  const maxBytes = length * BYTES_PER_CHARACTER
   if (maxBytes > maxMessageSize && Buffer.byteLength(body) > maxMessageSize) {
     throw new Problem('too-large', `a body may have ${maxMessageSize} bytes`)
   }
