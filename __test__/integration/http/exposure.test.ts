@@ -13,12 +13,11 @@ import { until } from '../../support/until.js'
 const FOREIGN = '192.0.2.1'
 const MESSAGES = '/v1/topics/Orders/messages'
 const auth = { admin: { accessKey: 'admin', secretKey: 'the-secret-of-admin' } }
-const onError = (): void => undefined
+
+const start = (namesrvAddr: string, allowUnsecured = false) =>
+  startGateway({ namesrvAddr, host: FOREIGN, allowUnsecured })
 
 describe('the start of a gateway beyond loopback', () => {
-  const start = (namesrvAddr: string, allowUnsecured = false) =>
-    startGateway({ namesrvAddr, host: FOREIGN, allowUnsecured, onError })
-
   it('is refused in front of a broker without users, unless that is allowed', async () => {
     await using server = await startServer()
     await assert.rejects(start(server.nameServerAddress), { name: 'ConfigError', message: /--allow-unsecured/ })

@@ -142,11 +142,12 @@ for (const [what, bodyOf, limit] of [
   })
 }
 
+const lineOf = (at: number): string => {
+  const names = Array.from({ length: 1_500 }, (_, index) => (at * 1_500 + index).toString(36))
+  return `{"body":"x","properties":{${names.map(name => `"p${name}":"x"`).join(',')}}}\n`
+}
+
 it('refuses a batch whose lines have too many properties together', async () => {
-  const lineOf = (at: number): string => {
-    const names = Array.from({ length: 1_500 }, (_, index) => (at * 1_500 + index).toString(36))
-    return `{"body":"x","properties":{${names.map(name => `"p${name}":"x"`).join(',')}}}\n`
-  }
   const body = Array.from({ length: 800 }, (_, at) => lineOf(at)).join('')
   const { status, detail } = await ask('POST', '/batches', '', body)
   assert.equal(status, 413)

@@ -1,7 +1,6 @@
 /** The console and the gateway, each with a small heap, against callers that write faster than they read. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { type Socket, connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
@@ -59,7 +58,7 @@ for (const [command, slow, other] of [
         rest = parts.at(-1)!
       })
       // More than one read has, so it must have gone on reading.
-      await until('it has responded to many', () => responses > 2_000 || socket.destroyed, 60_000)
+      await until('it has responded to many', () => responses > 2_000 || socket.destroyed)
       assert.equal((await ask(url + other)).status, 200)
       assert.ok(!socket.destroyed)
       socket.destroy()
@@ -67,17 +66,18 @@ for (const [command, slow, other] of [
 
     it('closes further long pipelines when many connections have one', async () => {
       const sockets = Array.from({ length: 100 }, () => pipeline(url, slow.repeat(3_000)).resume())
-      await until('most are closed', () => sockets.filter(({ destroyed }) => destroyed).length >= 50, 60_000)
+      await until('most are closed', () => sockets.filter(({ destroyed }) => destroyed).length >= 50)
       assert.equal((await ask(url + other)).status, 200)
       for (const socket of sockets) socket.destroy()
     })
   })
 }
 
+const send = (bytes: number, headers = ''): string =>
+  request('POST /v1/topics/Piped/messages?orderingKey=a', `${headers}content-length: ${bytes}\r\n\r\n`) +
+  'x'.repeat(bytes)
+
 it('the gateway stores pipelined sends in their order, with bodies that span many reads', async () => {
-  const send = (bytes: number, headers = ''): string =>
-    request('POST /v1/topics/Piped/messages?orderingKey=a', `${headers}content-length: ${bytes}\r\n\r\n`) +
-    'x'.repeat(bytes)
   const sends = Array.from({ length: 30 }, (_, at) => send(at % 10 === 9 ? 300_000 : 1))
   const responses = await text(pipeline(await serve('gateway'), sends.join('') + send(1, 'connection: close\r\n')))
   const offsets = responses.matchAll(/"queueOffset":"(\d+)"/g).map(([, offset]) => Number(offset))
