@@ -14,6 +14,7 @@ interface Options extends TlsFlags, LogFlags {
   readonly peers?: readonly string[]
   readonly advertise?: string
   readonly allowTunnels?: true
+  readonly allowUnsecured?: true
   readonly data?: string
   readonly config?: string
 }
@@ -21,6 +22,7 @@ interface Options extends TlsFlags, LogFlags {
 const NOTES = `
 With ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY set, only
 requests signed with them change routes. Give brokers the same variables.
+Without them it listens only on loopback.
 Ctrl-C, SIGTERM and SIGHUP stop it after pending responses are sent. It keeps
 running if its output cannot be written.`
 
@@ -41,6 +43,7 @@ export function namesrvCommand(terminal: Terminal): Command {
     .option('--advertise <host>', 'its host in --peers (default: that of this machine)')
   noEffect(command, ['--advertise'], 'without --peers', ({ peers }: Options) => peers === undefined)
   return addSecurityFlags(addLogFlags(command), {
+    '--allow-unsecured': 'listen beyond loopback without credentials',
     '--allow-tunnels': 'let clients with --tunnel reach the whole cluster through this port',
     '-c, --config <file>': 'security settings in the format of a broker.conf'
   })
@@ -62,6 +65,7 @@ async function run(terminal: Terminal, { host, port: listenPort, data, config, .
     peers: flags.peers,
     advertise: flags.advertise,
     allowTunnels: flags.allowTunnels,
+    allowUnsecured: flags.allowUnsecured,
     tls: tlsOptions(terminal, flags),
     credentials: nodeCredentialsFromEnv(terminal),
     configText: config === undefined ? undefined : await readConf(terminal, config)

@@ -17,11 +17,10 @@ export interface TlsFlags {
 export function addSecurityFlags(command: Command, own: Readonly<Record<string, string>> = {}): Command {
   const options = [
     ...Object.entries(own).map(([flags, description]) => new Option(flags, description)),
-    new Option('--tls-mode <mode>', 'by default permissive: TLS or plain').choices([
-      'disabled',
-      'permissive',
-      'enforcing'
-    ]),
+    new Option(
+      '--tls-mode <mode>',
+      'permissive is TLS or plain (default: enforcing with a certificate, else permissive)'
+    ).choices(['disabled', 'permissive', 'enforcing']),
     new Option('--tls-cert <file>', 'certificate, reloaded when it changes (default: self-signed)'),
     new Option('--tls-key <file>', 'its key (passphrase: ROCKETMQ_TLS_PASSPHRASE)'),
     new Option('--tls-ca <file>', 'require client certificates from these CAs'),

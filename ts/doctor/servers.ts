@@ -300,7 +300,9 @@ function exposureOf(
   return [
     warning(
       `${reachable} without authentication: anyone can read and delete everything`,
-      'set authenticationEnabled and authorizationEnabled (aclEnable on 4.x), or listen on 127.0.0.1'
+      runtime.bindAddress === undefined
+        ? 'set authenticationEnabled and authorizationEnabled (aclEnable on 4.x), or listen on 127.0.0.1'
+        : 'replace --allow-unsecured with --secure, or on all nodes of a cluster with --secrets; or listen on 127.0.0.1'
     )
   ]
 }

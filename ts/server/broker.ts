@@ -29,7 +29,8 @@ export class Broker {
    * Opens and recovers the store. Resolves once the broker is listening and has tried to register with its name
    * servers.
    * @throws ConfigError if an option is unknown or invalid, or the settings contain PEM data or a name server URL with
-   *   a password, or a secured node or a directory that comes from one would start unsecured or lacks its certificate
+   *   a password, or it would listen beyond loopback without users, or a secured node or a directory that comes from
+   *   one would start unsecured or lacks its certificate
    * @throws ServerError if a setting is invalid, the directory is locked or not writable, or the port is in use
    */
   static async start(options: BrokerOptions = {}): Promise<Broker> {

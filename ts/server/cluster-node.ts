@@ -40,7 +40,7 @@ export function checkOwnName({ peers, join }: NativeMembership, brokerName: stri
   )
 }
 
-function check({ peers, join, standby, nameServers, clock, auth, tls, nameServerCredentials }: Options): void {
+function check({ peers, join, standby, nameServers, clock, auth, nameServerCredentials }: Options): void {
   if (peers.length === 0 && !standby)
     throw new ConfigError(
       'option join (--join) needs peers (--peers) for an additional node set, or standby (--standby)'
@@ -56,11 +56,6 @@ function check({ peers, join, standby, nameServers, clock, auth, tls, nameServer
   if (auth['authenticationEnabled'] === true && nameServerCredentials === undefined) {
     throw new ConfigError(
       'with authentication, the peers need shared credentials: set nameServerCredentials (ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY)'
-    )
-  }
-  if (tls['tls.server.mode'] === 'enforcing' && tls['tls.enable'] !== true) {
-    throw new ConfigError(
-      'with TLS enforced, the peers need a CA to verify each other: set tls.nameServerCa (--name-server-ca)'
     )
   }
 }

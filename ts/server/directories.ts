@@ -7,6 +7,7 @@ import { brokerConf } from './broker-conf.js'
 import { checkStart, recordStart } from './recorded-start.js'
 import { restoredDefaults } from './restored.js'
 import { directoryDefaults } from './small-files.js'
+import { mayWeaken } from './unsecured.js'
 
 /** The directory of one broker, checked for a start. */
 interface Directory {
@@ -62,7 +63,9 @@ async function checkDirectory(given: string, first: Directory | undefined): Prom
   const inherited = checkStart(store, located)
   // A group that was added after a restore has no settings of its own, and takes those of the first.
   const restored = restoredDefaults(store.root) || restoredDefaults(first?.store.root ?? store.root)
-  const conf = restored + inherited.defaults + (await directoryDefaults(readBrokerConf(located))) + located
+  const defaults = restored + inherited.defaults + (await directoryDefaults(readBrokerConf(located)))
+  // To the broker, the setting means only that it may be weaker than its cluster.
+  const conf = defaults + located + brokerConf({ allowUnsecured: mayWeaken(store.root, located) })
   checkLog(store, readBrokerConf(conf))
   return { store, conf, warnings: inherited.warnings }
 }

@@ -1,13 +1,13 @@
 /** A directory that a restore or a take-over has made is protected as the server that it comes from. */
-import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type DirectoryRecord, readRecord } from '../data-directory/record.js'
 import type { SecuritySettings } from '../data-directory/security.js'
 import { ConfigError } from '../errors.js'
-import { findMissingChecks, readSecurity, readSetting, settingsOfChecks } from '../native.js'
+import { findMissingChecks, readSetting, settingsOfChecks } from '../native.js'
 import { brokerConf } from './broker-conf.js'
-import { serverError } from './server-error.js'
+import { securityOf } from './security-settings.js'
+import { howToWeaken, mayWeaken } from './unsecured.js'
 
 /**
  * A start has to ask for these itself, and is refused otherwise. The empty nodes that join it need the same flags, and
@@ -30,11 +30,7 @@ const FILES: Readonly<Record<string, Argument>> = {
 }
 
 /** Its value is not recorded, only that it had one. */
-const NAME_SERVER_CREDENTIALS = 'namesrvCredentials'
-
-const CREDENTIALS_OPTION = 'nameServerCredentials (ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY)'
-
-const OR_OPEN = 'or open it on purpose with allowUnsecured (--allow-unsecured)'
+export const NAME_SERVER_CREDENTIALS = 'namesrvCredentials'
 
 /** The flags that a start with these inherited settings needs, each after a space. */
 export function flagsFor(inherits: SecuritySettings = {}): string {
@@ -54,7 +50,8 @@ export function missingFiles(root: string, settings: SecuritySettings): { key: s
   return files.map(([key, path]) => ({ key, path: resolve(root, path) })).filter(({ path }) => !existsSync(path))
 }
 
-const NOTHING: Inheritance = { defaults: '', warnings: [] }
+/** What a start gets from an ordinary directory. */
+export const NOTHING: Inheritance = { defaults: '', warnings: [] }
 
 /** What a start gets from its directory. */
 export interface Inheritance {
@@ -73,14 +70,13 @@ export function inheritSecurity(root: string, conf: string): Inheritance {
   const record = readRecord(root)
   const inherits = record?.inherits ?? {}
   if (record === undefined || Object.keys(inherits).length === 0) return NOTHING
-  const allowUnsecured = allowsUnsecured(conf)
-  const unset = allowUnsecured ? {} : leftUnset(inherits, conf)
+  const mayBeWeaker = mayWeaken(root, conf)
+  const unset = mayBeWeaker ? {} : leftUnset(inherits, conf)
   const located = Object.entries(unset).map(([key, value]) => [key, key in FILES ? resolve(root, value) : value])
   const defaults = brokerConf(Object.fromEntries(located) as SecuritySettings)
 
-  const given = securityOf(defaults + conf)
-  const lack = findLack(inherits, given)
-  if (lack !== undefined && allowUnsecured) {
+  const lack = findLack(inherits, defaults + conf)
+  if (lack !== undefined && mayBeWeaker) {
     const warning = `this data comes from a server that required ${lack.names}, and is now served without`
     return { defaults, warnings: [warning] }
   }
@@ -93,21 +89,18 @@ export function inheritSecurity(root: string, conf: string): Inheritance {
   const flags = missing.map(({ key }) => FILES[key]!.flag).join(' ')
   throw new ConfigError(
     `${originOf(root, record)} whose TLS needs ${paths}, which this machine lacks: copy what is missing, ` +
-      `or ${startWith({ options, flags })}`
+      `or ${startWith({ options, flags }, conf)}`
   )
 }
 
-/** What the `given` settings do not demand, although `before` did. */
-export function findLack(
-  before: SecuritySettings,
-  given: SecuritySettings
-): { names: string; remedy: string } | undefined {
-  const missing = findMissingChecks(before, given)
-  return missing === null ? undefined : { names: missing.description, remedy: startWith(missing) }
+/** What the settings `conf` do not demand, although `before` did. */
+export function findLack(before: SecuritySettings, conf: string): { names: string; remedy: string } | undefined {
+  const missing = findMissingChecks(before, securityOf(conf))
+  return missing === null ? undefined : { names: missing.description, remedy: startWith(missing, conf) }
 }
 
-function startWith({ options, flags }: { options: string; flags: string }): string {
-  return `start it with ${options} (${flags}), ${OR_OPEN}`
+function startWith({ options, flags }: { options: string; flags: string }, conf: string): string {
+  return `start it with ${options} (${flags}), ${howToWeaken(conf)}`
 }
 
 /** The inherited settings that apply by themselves to a start with the settings `conf`. */
@@ -120,46 +113,7 @@ function leftUnset(inherits: SecuritySettings, conf: string): SecuritySettings {
   return Object.fromEntries(Object.entries(inherits).filter(([key]) => isDefault(key)))
 }
 
-/**
- * Keeps the name server of this process closed, if the original's was. Only its own brokers need its credentials unless
- * it has peers, so those can be random. `allowUnsecured` opens it only if it has peers, or no users to administer it.
- *
- * @throws ConfigError if it has peers, and `conf` has no credentials
- */
-export function inheritNameServerCredentials(root: string, conf: string, hasPeers: boolean): Inheritance {
-  const record = readRecord(root)
-  if (record?.inherits?.[NAME_SERVER_CREDENTIALS] === undefined || readSetting(conf, NAME_SERVER_CREDENTIALS))
-    return NOTHING
-  if (allowsUnsecured(conf) && (hasPeers || !('authenticationEnabled' in securityOf(conf)))) {
-    const warning =
-      'this data comes from a server whose name server required credentials, and anybody can now change its routes: ' +
-      `to close it, set ${CREDENTIALS_OPTION}`
-    return { defaults: '', warnings: [warning] }
-  }
-  if (hasPeers) {
-    throw new ConfigError(
-      `${originOf(root, record)} whose name server required credentials: give all nodes the same ` +
-        `${CREDENTIALS_OPTION}, ${OR_OPEN}`
-    )
-  }
-  // A random name too, so that it is that of no user.
-  const [accessKey, secretKey] = [`broker-${randomBytes(4).toString('hex')}`, randomBytes(16).toString('hex')]
-  return { defaults: brokerConf({ [NAME_SERVER_CREDENTIALS]: JSON.stringify({ accessKey, secretKey }) }), warnings: [] }
-}
-
-export function allowsUnsecured(conf: string): boolean {
-  return readSetting(conf, 'allowUnsecured')?.toLowerCase() === 'true'
-}
-
-function originOf(root: string, { madeBy }: DirectoryRecord): string {
+/** Begins a refusal. */
+export function originOf(root: string, { madeBy }: DirectoryRecord): string {
   return `${root} ${madeBy === 'restore' ? 'was restored' : 'has taken over'} from a server`
-}
-
-/** @throws ServerError if a setting is invalid, or the `tls.properties` cannot be read */
-export function securityOf(conf: string): SecuritySettings {
-  try {
-    return readSecurity(conf)
-  } catch (error) {
-    throw serverError(error)
-  }
 }

@@ -18,7 +18,7 @@ export class NameServer {
 
   /**
    * Starts a name server. Resolves once it is listening.
-   * @throws ConfigError if an option is unknown or invalid
+   * @throws ConfigError if an option is unknown or invalid, or it would listen beyond loopback without credentials
    * @throws ServerError if the address cannot be bound, or the directory, a setting or a certificate is unusable
    */
   static async start(options: NameServerOptions = {}): Promise<NameServer> {
@@ -31,7 +31,11 @@ export class NameServer {
       const { index } = await findSelf(peers, [advertise, host], port)
       membership = { peers: [...peers], index, join: [] }
     }
-    const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials })
+    const allowUnsecured = own.allowUnsecured || undefined
+    const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials, allowUnsecured })
+    // A program that only has clients does not load this.
+    const { checkNameServerClosed } = await import('./unsecured.js')
+    checkNameServerClosed(host, conf, ['authenticationEnabled', 'aclEnable'])
     const nameServer = { port, outsidePort, allowTunnels, alone: { host, dataDir, conf } }
     return new NameServer(await RunningNode.start({ membership, brokers: [], nameServer }, own))
   }

@@ -63,20 +63,20 @@ export const BROKER_OPTIONS = {
   }),
   /** The gRPC port, for Apache's 5.x SDKs; 0 picks a free port. @default none: gRPC is off */
   grpcPort: optionalInt(0, MAX_PORT),
-  /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
+  /** TLS mode, certificate and client certificates. @default TLS is optional, until there is a `cert` */
   tls,
-  /** Requires credentials and a permission for every request. @default none: access is unrestricted */
+  /** Requires credentials and a permission for every request. @default none: unrestricted, on loopback only */
   auth,
   /**
-   * Lets a node have weaker security settings than its cluster has had so far. It also lets a data directory that was
-   * restored, or has taken over, from a secured server start without that server's security settings.
+   * Lets a server without users listen beyond loopback. It also opens a secured cluster on purpose, or a data directory
+   * that was restored, or has taken over, from a secured server.
    * @default false
    */
   allowUnsecured: bool(false),
   /**
    * The `{ accessKey, secretKey }` for registering with name servers. With `startServer()`, its own name server then
-   * requires credentials.
-   * @default none
+   * requires them.
+   * @default none; with `auth`, a single server makes some up for its own name server
    */
   nameServerCredentials: credentials,
   /** Receives a log line for each background failure or change. @default none */
@@ -98,7 +98,7 @@ export const NAME_SERVER_OPTIONS = {
    * @default none: they are kept in memory
    */
   dataDir: custom<string | undefined, string>(undefined, directory),
-  /** The IP address to listen on. @default '127.0.0.1' */
+  /** The IP address to listen on. Beyond loopback it needs `credentials`. @default '127.0.0.1' */
   host: custom('127.0.0.1', ipAddress),
   /** The port to listen on; 0 picks a free port. @default 9876 */
   port: int(9_876, 0, MAX_PORT),
@@ -115,10 +115,12 @@ export const NAME_SERVER_OPTIONS = {
   peers,
   /** This name server's host in `peers`. @default the entry that resolves to this machine */
   advertise: custom<string | undefined, string>(undefined, hostName),
-  /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
+  /** TLS mode, certificate and client certificates. @default TLS is optional, until there is a `cert` */
   tls,
   /** The `{ accessKey, secretKey }` required for all requests except lookups. @default none */
   credentials,
+  /** Lets it listen beyond loopback without `credentials`. @default false */
+  allowUnsecured: bool(false),
   /**
    * Lets clients with the option `tunnel` reach every server of the cluster through this name server's port.
    * @default false
@@ -150,7 +152,7 @@ export const SERVER_OPTIONS = {
     if (given instanceof VirtualClock) return given
     throw new ConfigError(`option ${key} must be 'virtual', 'system' or a VirtualClock, not ${quoted(given)}`)
   }),
-  /** The IP address that broker and name server listen on. @default '127.0.0.1' */
+  /** The IP address that broker and name server listen on. Beyond loopback it needs `auth`. @default '127.0.0.1' */
   host: custom<string | undefined, string>(undefined, ipAddress),
   /** The broker's port; 0 picks a free port. @default 0 */
   port: optionalInt(0, MAX_PORT),

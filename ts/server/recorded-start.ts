@@ -8,17 +8,21 @@ import { ConfigError, toError } from '../errors.js'
 import { readBrokerConf, readSecurity } from '../native.js'
 import { type Inheritance, inheritSecurity } from './inherited-security.js'
 import { checkLastStart, roleOf } from './replica-start.js'
+import { checkBrokerClosed } from './unsecured.js'
 
 /**
  * Runs before anything listens or writes.
  *
- * @throws ConfigError if a replica or a restored or taken-over directory would lose its protection or its log
+ * @throws ConfigError if a replica or a restored or taken-over directory would lose its protection or its log, or
+ *   the broker would be open to the network
  */
 export function checkStart(store: StorePaths, conf: string): Inheritance {
   const record = readRecord(store.root)
   if (record?.madeBy === 'restore' && record.security === undefined) checkRestoredLog(store)
   const inheritance = inheritSecurity(store.root, conf)
   checkLastStart(store.root, inheritance.defaults + conf)
+  // Last, because its advice would open a node that has only lost its flags.
+  checkBrokerClosed(inheritance.defaults + conf)
   return inheritance
 }
 

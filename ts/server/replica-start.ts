@@ -7,7 +7,8 @@ import { type Role, readRecord } from '../data-directory/record.js'
 import { hasFollowed, hasHadSlave, knownSecurity } from '../data-directory/replica.js'
 import { ConfigError } from '../errors.js'
 import { readBrokerConf, readSetting } from '../native.js'
-import { allowsUnsecured, findLack, securityOf } from './inherited-security.js'
+import { findLack } from './inherited-security.js'
+import { mayWeaken } from './unsecured.js'
 
 /** The role that the settings `conf` give a broker. */
 export function roleOf(conf: string): Role {
@@ -18,7 +19,7 @@ export function roleOf(conf: string): Role {
 
 /** @throws ConfigError if `conf` has weaker security settings than the replica or its cluster has had so far */
 export function checkLastStart(root: string, conf: string): void {
-  if (allowsUnsecured(conf)) return
+  if (mayWeaken(root, conf)) return
   const record = readRecord(root)
   // One that still follows is left to run, because its broker keeps it out and tells `ready` and `doctor` why.
   const before = readBrokerConf(conf).isReplica ? (record?.security ?? {}) : knownSecurity(root)
@@ -27,6 +28,6 @@ export function checkLastStart(root: string, conf: string): void {
   const lastRole = record?.role ?? (hasFollowed(root) ? 'replica' : 'asyncMaster')
   const roles = new Set([lastRole, roleOf(conf)])
   const isReplica = roles.has('replica') || (roles.has('asyncMaster') && hasHadSlave(root))
-  const lack = isReplica ? findLack(before, securityOf(conf)) : undefined
+  const lack = isReplica ? findLack(before, conf) : undefined
   if (lack !== undefined) throw new ConfigError(`the node in ${root} has required ${lack.names} so far: ${lack.remedy}`)
 }

@@ -49,7 +49,7 @@ export const credentials = custom<string | undefined, NodeCredentials>(undefined
 export const SERVER_TLS_OPTIONS = {
   /**
    * `'disabled'`, `'permissive'` (TLS and plain connections) or `'enforcing'` (TLS only). Sets `tls.server.mode`.
-   * @default 'permissive'
+   * @default `'enforcing'` with a configured certificate, else `'permissive'`
    */
   mode: optionalOneOf('disabled', 'permissive', 'enforcing'),
   /**

@@ -226,7 +226,7 @@ function mergedConf(options: Options, membership: NativeMembership, store: Locat
 /**
  * The `merged` settings, with what the directory has inherited, and with a node's certificate for its own connections.
  *
- * @throws ConfigError if that would not protect the directory
+ * @throws ConfigError if that would not protect the directory, or leave a port open to the network
  */
 async function securedConf(
   merged: string,
@@ -235,13 +235,16 @@ async function securedConf(
   hasNameServer: boolean
 ): Promise<{ configText: string; warnings: readonly string[] }> {
   const { checkStart } = await import('./recorded-start.js')
-  const { inheritNameServerCredentials } = await import('./inherited-security.js')
-  const { defaultClientCertificate } = await import('./node-certificate.js')
+  const { checkOutgoingTls, defaultClientCertificate } = await import('./node-certificate.js')
+  const { closeNameServer } = await import('./own-name-server.js')
+  const { checkNameServerClosed } = await import('./unsecured.js')
   const given = merged + brokerConf({ allowUnsecured: options.allowUnsecured || undefined })
   const inherited = checkStart(store, given).defaults + given
+  if (isInCluster(options)) checkOutgoingTls(inherited)
   const conf = inherited + (isInCluster(options) ? defaultClientCertificate(inherited) : '')
   if (!hasNameServer) return { configText: conf, warnings: [] }
-  const { defaults, warnings } = inheritNameServerCredentials(store.root, conf, options.peers.length > 0)
+  const { defaults, warnings } = closeNameServer(store.root, conf, options.peers.length > 0)
+  checkNameServerClosed(read(conf).bindAddress, conf + defaults)
   return { configText: conf + defaults, warnings }
 }
 
@@ -279,8 +282,8 @@ function read(configText: string): NativeBrokerConf {
  * If the process exits without `shutdown()`, it stops the servers in a temporary directory and removes the directory. It
  * waits at most five seconds for each server. The directory may stay if the server is still starting, or
  * runs in a worker thread that is terminated.
- * @throws ConfigError if an option is unknown or invalid, or a directory that comes from a secured server would start
- *   unsecured or lacks its certificate
+ * @throws ConfigError if an option is unknown or invalid, the server would listen beyond loopback without users, or a
+ *   directory that comes from a secured server would start unsecured or lacks its certificate
  * @throws ServerError if a port is in use, the directory is locked or not writable, or a setting is invalid
  */
 export function startServer(options: ServerOptions = {}): Promise<Server> {
