@@ -1,39 +1,47 @@
-import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdtemp, open, readFile } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
-import { inspect } from 'node:util'
+import { readFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { inspect, isDeepStrictEqual } from 'node:util'
 import { SECURITY } from '../data-directory/files.js'
 import { DEFAULT_DATA_DIR, locateStore } from '../data-directory/locate.js'
 import { readRecord } from '../data-directory/record.js'
-import { makePrivateDirectory } from '../durable-files.js'
+import { writePrivateFile } from '../durable-files.js'
 import { localAddress } from '../message/local-address.js'
-import { createSelfSigned, readBrokerConf } from '../native.js'
-import { renameFile } from '../rename.js'
+import { readBrokerConf, readSetting } from '../native.js'
 import { brokerConf } from '../server/broker-conf.js'
 import type { ServerOptions } from '../server/options.js'
 import type { ServerCredentials } from '../server/security-options.js'
-import { type VariablesScript, variablesScripts } from './shell.js'
+import {
+  CERTIFICATE,
+  CREDENTIALS,
+  KEY,
+  SERVER_NAME,
+  type Secrets,
+  clientScripts,
+  createDirectory,
+  credentialsFile,
+  generateFiles,
+  randomCredentials,
+  readFiles,
+  readSecrets,
+  replaceFiles
+} from './secrets-directory.js'
+import type { VariablesScript } from './shell.js'
 import type { Terminal } from './terminal.js'
-
-/** Clients pin the certificate and ask for this name, so it stays valid when the broker's address changes. */
-const SERVER_NAME = 'localhost'
 
 const CERTIFICATE_SETTING = 'tls.server.certPath'
 
-const CREDENTIALS = 'credentials.json'
-
-/** The content of that file. */
-interface Secrets {
-  readonly admin: ServerCredentials
-  readonly nameServer: ServerCredentials
+/** The flags of `broker` that ask for a set-up. */
+interface SecureFlags {
+  readonly secure?: true
+  readonly secrets?: string
 }
 
-/** `broker --secure`: generated credentials and a certificate in `<data>/security`. */
+/** `broker --secure` and `--secrets`: generated credentials and a certificate in `<data>/security`. */
 export class SecureSetup {
   readonly #directory: string
   readonly #secrets: Secrets
-  /** Whether this start has generated the administrator. */
+  /** Whether this start is the first with this administrator. */
   readonly #isNew: boolean
   /** The generated certificate; `undefined` if the operator has configured another one. */
   readonly #certificate: string | undefined
@@ -42,14 +50,15 @@ export class SecureSetup {
     this.#directory = directory
     this.#secrets = secrets
     this.#isNew = isNew
-    this.#certificate = hasOwnCertificate ? undefined : join(directory, 'server.pem')
+    this.#certificate = hasOwnCertificate ? undefined : join(directory, CERTIFICATE)
   }
 
   /**
-   * Loads the set-up of the data directory, after creating it if `isRequested`. An existing one applies without the flag too:
-   * forgetting it must not open the broker.
+   * Loads the set-up of the data directory, after creating or copying it if a flag asks for that. An existing one applies
+   * without a flag too: forgetting it must not open the broker.
    */
-  static async open(options: ServerOptions, isRequested: boolean): Promise<SecureSetup | undefined> {
+  static async open(options: ServerOptions, flags: SecureFlags): Promise<SecureSetup | undefined> {
+    const isRequested = (flags.secure ?? flags.secrets) !== undefined
     const { root } = locateStore(options, DEFAULT_DATA_DIR)
     const directory = resolve(root, SECURITY)
     const hasStarted = existsSync(join(directory, 'client.env'))
@@ -57,16 +66,24 @@ export class SecureSetup {
     const { madeBy, inherits = {} } = readRecord(root) ?? {}
     const isOpenOnPurpose = options.allowUnsecured === true && inherits[CERTIFICATE_SETTING] !== undefined
     if ((isNew || isOpenOnPurpose) && !isRequested) return undefined
-    if (isNew) await create(directory, advertisedHosts(options))
+    if (flags.secrets !== undefined) await copy(resolve(flags.secrets), directory, isNew)
+    else if (isNew) await create(directory, options)
     const { cert, key, configFile } = options.tls ?? {}
     const inherited = inherits[CERTIFICATE_SETTING]
     const hasOwnCertificate =
       readBrokerConf(options.configText ?? '').hasTlsFiles ||
       (cert ?? key ?? configFile) !== undefined ||
-      (inherited !== undefined && resolve(root, inherited) !== join(directory, 'server.pem'))
-    const secrets = await readSecrets(join(directory, CREDENTIALS))
+      (inherited !== undefined && resolve(root, inherited) !== join(directory, CERTIFICATE))
+    const secrets = await readSecrets(directory)
     // The flag promises a client.env that works, but the original's administrator may have changed since its set-up.
-    const mayBeOutdated = isRequested && madeBy === 'restore' && !isNew && !hasStarted
+    // Nodes of a cluster would each create another one.
+    const mayBeOutdated =
+      isRequested &&
+      flags.secrets === undefined &&
+      !isInCluster(options) &&
+      madeBy === 'restore' &&
+      !isNew &&
+      !hasStarted
     if (mayBeOutdated && !(await isAdministrator(directory, secrets.admin)))
       return new SecureSetup(directory, await replaceAdministrator(directory, secrets), true, hasOwnCertificate)
     return new SecureSetup(directory, secrets, isNew, hasOwnCertificate)
@@ -77,35 +94,49 @@ export class SecureSetup {
     return this.#secrets.admin
   }
 
+  /** The client option that verifies the generated certificate; `undefined` if the servers have another one. */
+  get clientTls(): { ca: string; servername: string } | undefined {
+    return this.#certificate === undefined ? undefined : { ca: this.#certificate, servername: SERVER_NAME }
+  }
+
   /** These options with TLS enforced and credentials required. */
   apply(options: ServerOptions): ServerOptions {
-    const generated = this.#certificate && { cert: this.#certificate, key: join(this.#directory, 'server.key') }
+    const generated = this.#certificate && { cert: this.#certificate, key: join(this.#directory, KEY) }
     // Only at first: an administrator that was deleted later must not return.
     const needsAdmin = this.#isNew || !existsSync(usersFile(this.#directory))
-    const { configText = '', nameServers = readBrokerConf(configText).namesrvAddrs } = options
-    // External name servers do not know the generated credentials.
-    const defaults = nameServers.length > 0 ? '' : `namesrvCredentials=${JSON.stringify(this.#secrets.nameServer)}\n`
-    return {
+    const secured = {
       ...options,
-      configText: defaults + configText,
       tls: { ...options.tls, mode: options.tls?.mode ?? 'enforcing', ...generated },
       auth: { ...options.auth, ...(needsAdmin && { admin: this.admin }) }
     }
+    if (isInCluster(options)) return this.#asNode(secured)
+    const { configText = '', nameServers = readBrokerConf(configText).namesrvAddrs } = options
+    // External name servers do not know the generated credentials.
+    if (nameServers.length > 0) return secured
+    const defaults = brokerConf({ namesrvCredentials: JSON.stringify(this.#secrets.nameServer) })
+    return { ...secured, configText: defaults + configText }
+  }
+
+  /** Adds what the nodes need to trust each other. */
+  #asNode(options: ServerOptions): ServerOptions {
+    const { configText = '', tls, auth, nameServerCredentials = this.#secrets.nameServer } = options
+    // A cluster creates its administrator when it forms, which may be after a restart. It remembers a deleted one.
+    const node = { ...options, nameServerCredentials, auth: { ...auth, admin: auth?.admin ?? this.admin } }
+    const hasOwnCa = tls?.nameServerCa !== undefined || Boolean(readSetting(configText, 'tls.client.trustCertPath'))
+    if (this.#certificate === undefined || hasOwnCa) return node
+    // The nodes trust this one certificate, whose key they all have. So a name would prove nothing, and a later node's
+    // is not in it.
+    const defaults = brokerConf({ 'tls.client.verifyHostName': false })
+    return { ...node, configText: defaults + configText, tls: { ...tls, nameServerCa: this.#certificate } }
   }
 
   /** Writes the variables that the other commands read, for a shell to source. */
   async writeClientScripts(nameServer: string): Promise<void> {
-    for (const { path, text } of this.#clientScripts(nameServer)) await writePrivate(path, text)
+    for (const { path, text } of this.#clientScripts(nameServer)) await writePrivateFile(path, text)
   }
 
   #clientScripts(nameServer: string): VariablesScript[] {
-    return variablesScripts(this.#directory, {
-      NAMESRV_ADDR: nameServer,
-      ROCKETMQ_ACCESS_KEY: this.admin.accessKey,
-      ROCKETMQ_SECRET_KEY: this.admin.secretKey,
-      ROCKETMQ_TLS: 'true',
-      ...(this.#certificate && { ROCKETMQ_TLS_CA: this.#certificate, ROCKETMQ_TLS_SERVER_NAME: SERVER_NAME })
-    })
+    return clientScripts(this.#directory, nameServer, this.admin, this.#certificate)
   }
 
   /** Continues the startup banner. The password is shown once, and only on a terminal: other output ends up in logs. */
@@ -132,24 +163,40 @@ function advertisedHosts({ configText = '', host, advertise, outsideAddress }: S
   return hosts.filter(each => each !== undefined)
 }
 
-/** The directory appears with all of its files or not at all. */
-async function create(directory: string, hosts: readonly string[]): Promise<void> {
-  const secrets: Secrets = { admin: await newAdministrator(directory), nameServer: randomCredentials('broker') }
-  const { certificate, key } = createSelfSigned([...new Set([SERVER_NAME, '127.0.0.1', '::1', ...hosts])])
-  await makePrivateDirectory(dirname(directory))
-  const temporary = await mkdtemp(`${directory}-`)
-  await writePrivate(join(temporary, 'server.pem'), certificate)
-  await writePrivate(join(temporary, 'server.key'), key)
-  await writeSecrets(join(temporary, CREDENTIALS), secrets)
-  await renameFile(temporary, directory)
+function isInCluster(options: ServerOptions): boolean {
+  return (options.peers ?? options.join) !== undefined
+}
+
+async function create(directory: string, options: ServerOptions): Promise<void> {
+  if (isInCluster(options)) {
+    throw new Error(
+      'the nodes of a cluster share their secrets, so --secure cannot create them on each: run `rocketmq-native ' +
+        'secrets` once, and give every node that directory with --secrets'
+    )
+  }
+  const secrets = { admin: await newAdministrator(directory), nameServer: randomCredentials('broker') }
+  await createDirectory(directory, generateFiles(secrets, advertisedHosts(options)))
+}
+
+/** With its own copy, a node stays secure without the flag, and its backups and a take-over have the secrets. */
+async function copy(source: string, directory: string, isNew: boolean): Promise<void> {
+  const [given, files] = [await readSecrets(source), await readFiles(source)]
+  if (isNew) return createDirectory(directory, files)
+  const own = await readSecrets(directory)
+  // A rotation changes one of the two. The copy may have the only record of the administrator's password.
+  if (!isDeepStrictEqual(own.admin, given.admin) && !isDeepStrictEqual(own.nameServer, given.nameServer)) {
+    throw new Error(
+      `${source} has other secrets than this node has had so far: give all nodes a copy of ${directory}, or remove ` +
+        'that directory to change them'
+    )
+  }
+  await replaceFiles(directory, files)
 }
 
 /** Keeps the certificate and the name server's credentials. */
 async function replaceAdministrator(directory: string, before: Secrets): Promise<Secrets> {
   const secrets = { ...before, admin: await newAdministrator(directory) }
-  const path = join(directory, CREDENTIALS)
-  await writeSecrets(`${path}.tmp`, secrets)
-  await renameFile(`${path}.tmp`, path)
+  await replaceFiles(directory, credentialsFile(secrets))
   return secrets
 }
 
@@ -179,33 +226,4 @@ function usersFile(directory: string): string {
 
 async function readUsers(directory: string): Promise<string> {
   return existsSync(usersFile(directory)) ? await readFile(usersFile(directory), 'utf8') : ''
-}
-
-function writeSecrets(path: string, secrets: Secrets): Promise<void> {
-  return writePrivate(path, `${JSON.stringify(secrets, undefined, 2)}\n`)
-}
-
-function randomCredentials(accessKey: string): ServerCredentials {
-  return { accessKey, secretKey: randomBytes(16).toString('hex') }
-}
-
-async function readSecrets(file: string): Promise<Secrets> {
-  const text = await readFile(file, 'utf8')
-  try {
-    const secrets = JSON.parse(text) as Secrets
-    if ([secrets.admin, secrets.nameServer].every(({ accessKey, secretKey }) => accessKey && secretKey)) return secrets
-  } catch {
-    // The parser's message would quote the file.
-  }
-  throw new Error(`cannot use ${file}: it must be JSON with admin and nameServer, each with accessKey and secretKey`)
-}
-
-async function writePrivate(path: string, text: string): Promise<void> {
-  const file = await open(path, 'w', 0o600)
-  try {
-    await file.writeFile(text)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
 }

@@ -5,7 +5,7 @@ import { localAddress } from '../message/local-address.js'
 import type { ShutdownSummary } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
-import { addresses, duration, hosts, nonBlank, port, whole } from './arguments.js'
+import { addresses, directoryPath, duration, hosts, nonBlank, port, whole } from './arguments.js'
 import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions, ServedConsole } from './console.js'
@@ -46,6 +46,7 @@ interface Options extends ConsoleCommandOptions, GatewayFlags, TlsFlags, LogFlag
   readonly drainTimeout?: number
   readonly config?: string
   readonly secure?: true
+  readonly secrets?: string
   readonly auth?: true
   readonly allowUnsecured?: true
   readonly allowTunnels?: true
@@ -60,7 +61,7 @@ const SECURITY_FLAGS = {
   '--secure': 'create an administrator and a certificate, enforce TLS, and print the client options',
   '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
   '--acl-file <file>': 'require users, and import a plain_acl.yml',
-  '--allow-unsecured': 'open a secured cluster, or restored or taken-over data, on purpose',
+  '--allow-unsecured': 'listen beyond loopback without users, or open a secured cluster or its data on purpose',
   '--allow-tunnels': "let clients with --tunnel reach the whole cluster through the name server's port",
   '--name-server-ca <file>': 'use TLS to the servers of -n or --peers, with these CAs'
 }
@@ -96,7 +97,7 @@ export function brokerCommand(terminal: Terminal): Command {
     .addOption(
       new Option('--peers <list>', 'form a cluster with failover: all nodes (host,...), in the same order on each')
         .argParser(hosts)
-        .conflicts(['nameServer', 'secure'])
+        .conflicts('nameServer')
     )
     .addOption(
       new Option(
@@ -104,7 +105,7 @@ export function brokerCommand(terminal: Terminal): Command {
         "use a running cluster's name servers (its --peers): as an additional node set with --peers, or with --standby"
       )
         .argParser(hosts)
-        .conflicts(['nameServer', 'nameServerPort', 'secure'])
+        .conflicts(['nameServer', 'nameServerPort'])
     )
     .option('--standby', 'with --join: keep a copy at a second site; no send waits for it')
     .option(
@@ -123,6 +124,12 @@ export function brokerCommand(terminal: Terminal): Command {
       duration
     )
     .option('-c, --config <file>', "configuration file in the format of Apache's broker.conf")
+    .addOption(
+      new Option('--secrets <dir>', 'like --secure, for a node of a cluster; the command secrets creates <dir>')
+        .argParser(directoryPath)
+        .conflicts('nameServer')
+        .helpGroup('Security:')
+    )
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   noEffect(command, ['--drain-timeout'], 'outside a cluster', isAlone)
   noEffect(command, ['--name-server-ca'], 'without -n, --peers or --join', hasOwnNameServer)
@@ -173,7 +180,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     configText: defaults + (options.config === undefined ? '' : await readConf(terminal, options.config)),
     onRecovery: recovery.update
   }
-  const secure = await SecureSetup.open(given, options.secure === true)
+  const secure = await SecureSetup.open(given, options)
   const server = await startServer(secure?.apply(given) ?? given).finally(() => recovery.end())
   const nameServer =
     server.hasNameServer && options.peers === undefined
@@ -183,7 +190,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
   let page: ServedConsole | undefined
   try {
     await secure?.writeClientScripts(nameServer)
-    gateway = await serveGateway(terminal, server, options, log)
+    gateway = await serveGateway(terminal, server, options, secure, log)
     page = await serveConsole(terminal, server, options, secure)
   } catch (error) {
     await gateway?.shutdown()
@@ -235,11 +242,12 @@ async function serveGateway(
   terminal: Terminal,
   server: Server,
   options: Options,
+  secure: SecureSetup | undefined,
   log: ServerLog
 ): Promise<ServedGateway | undefined> {
   if (!Object.keys(options).some(flag => flag.startsWith('gateway'))) return undefined
   const { serveBrokerGateway } = await import('./broker-gateway.js')
-  const tls = clientTls(terminal, server, options)
+  const tls = clientTls(terminal, server, options, secure)
   const { tlsCa, tlsClientAuth = tlsCa === undefined ? 'none' : 'require' } = options
   if (tlsClientAuth === 'require' && typeof tls === 'object' && tls.cert === undefined) {
     throw new Error(
@@ -288,16 +296,21 @@ function consoleConnection(
             '--console-login and ROCKETMQ_CONSOLE_PASSWORD'
     )
   }
-  return { credentials, tls: clientTls(terminal, server, options) }
+  return { credentials, tls: clientTls(terminal, server, options, secure) }
 }
 
 /** The TLS settings from the environment, or else those that reach this broker. */
-function clientTls(terminal: Terminal, { security, hasNameServer }: Server, options: Options): Connection['tls'] {
+function clientTls(
+  terminal: Terminal,
+  { security, hasNameServer }: Server,
+  options: Options,
+  secure: SecureSetup | undefined
+): Connection['tls'] {
   const { tls } = connectionOf({}, terminal.env)
+  if (tls !== undefined || security.tlsMode !== 'enforcing') return tls ?? false
   // The server in this process needs no verification.
-  return (
-    tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer || options.peers !== undefined })
-  )
+  if (hasNameServer && options.peers === undefined) return { rejectUnauthorized: false }
+  return secure?.clientTls ?? { rejectUnauthorized: true }
 }
 
 /** Apache's broker registers with NAMESRV_ADDR. Here clients on the same machine set it too, so only -n does that. */

@@ -36,6 +36,7 @@ import { gatewayCommand } from './gateway.js'
 import { addHelpCommand } from './help.js'
 import { addNamespaceFlag } from './namespace.js'
 import { namesrvCommand } from './namesrv.js'
+import { secretsCommand } from './secrets.js'
 import { sendCommand } from './send.js'
 import { siteCommand } from './site.js'
 import { storeCommand } from './store.js'
@@ -55,7 +56,7 @@ const COMMANDS_BY_TASK: Record<string, ((terminal: Terminal) => Command)[]> = {
     describeCommand
   ],
   'Manage messages:': [messagesCommand, deadLettersCommand, schedulesCommand],
-  'Control access:': [usersCommand, aclCommand, quotasCommand],
+  'Control access:': [usersCommand, aclCommand, quotasCommand, secretsCommand],
   'Run servers and clusters:': [
     namesrvCommand,
     gatewayCommand,

@@ -133,7 +133,8 @@ async function restoreDirectory(
   terminal.print(`restored ${namesOf(brokers)}; start it with`)
   terminal.print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)
   terminal.print(`  rocketmq-native broker --data ${quotedPath(data)}${security} ${cluster}`)
-  if (security !== '') terminal.print('a cluster also needs the credentials and TLS flags of its nodes')
+  if (security !== '')
+    terminal.print('a cluster also needs the --secrets, or the credentials and TLS flags, of its nodes')
   if (snapshot.nameServer !== undefined && flags.ifNew === undefined)
     terminal.print('for a cluster, restore on every node: each name server keeps the ordered topics by itself')
 }
