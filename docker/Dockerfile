@@ -3,6 +3,8 @@
 #   docker build -f docker/Dockerfile -t rocketmq-native .
 #   docker run -p 9876:9876 -p 10911:10911 -p 10909:10909 -p 8081:8081 -v rocketmq:/data rocketmq-native
 #
+# It requires TLS and a user. The first start creates both in /data/security, and the log says how to connect.
+#
 # Clients get the broker's address from the name server. ADVERTISE is the host name in that address, so pass
 # -e ADVERTISE=mq.example for clients on other machines. Published ports must equal the container's ports,
 # except 8081: gRPC clients (Apache's 5.x SDKs) may reach that by any host and port.
@@ -23,7 +25,7 @@ RUN npm install --global --prefix /opt/rocketmq-native --ignore-scripts \
 FROM node:26-trixie-slim
 COPY --from=build /opt/rocketmq-native /opt/rocketmq-native
 ENV PATH=/opt/rocketmq-native/bin:$PATH ADVERTISE=127.0.0.1
-RUN install -d -o node -g node /data
+RUN install -d -o node -g node /data /secrets
 # The user `node`, as a number so that Kubernetes can verify runAsNonRoot.
 USER 1000
 WORKDIR /data
@@ -31,5 +33,7 @@ VOLUME /data
 EXPOSE 9876 10911 10909 8081
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m \
   CMD ["node", "-e", "require('node:net').connect(10911, '127.0.0.1', () => process.exit(0)).on('error', () => process.exit(1))"]
+# A new volume is secured, and stays so. One with the data of an open broker is refused, because its clients have no
+# passwords yet: for that one, set SECURITY to --secure or --allow-unsecured.
 # `exec` makes the broker the process that gets SIGTERM: it completes the requests in flight and flushes.
-CMD ["sh", "-c", "exec rocketmq-native broker --grpc-port 8081 --host 0.0.0.0 --advertise \"$ADVERTISE\" --data /data"]
+CMD ["sh", "-c", "[ -e /data/commitlog ] || : ${SECURITY:=--secure}; exec rocketmq-native broker $SECURITY --grpc-port 8081 --host 0.0.0.0 --advertise \"$ADVERTISE\" --data /data"]

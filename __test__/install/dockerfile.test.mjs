@@ -40,6 +40,9 @@ describe('the steps of the Dockerfile', { skip: process.platform !== 'linux' }, 
 
     await run(...healthCheck.map(word => word.replace('10911', port)))
     const place = ['-n', nameServer, '-t', 'Greetings']
+    await assert.rejects(run('rocketmq-native', 'send', ...place, 'by anybody'), /TLS/)
+    const [, script] = await printed(/try +\. '(.*)'/)
+    for (const [, name, value] of readFileSync(script, 'utf8').matchAll(/^export (\w+)='(.*)'$/gm)) env[name] = value
     await run('rocketmq-native', 'send', ...place, 'hello')
     assert.match(await run('rocketmq-native', 'consume', ...place, '--from-first', '--count', '1'), /hello/)
 

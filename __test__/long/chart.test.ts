@@ -31,7 +31,8 @@ const EVERYTHING = {
   monitoring: { podMonitor: on, alerts: { ...on, labels: { release: 'prometheus' } }, dashboard: on }
 }
 const ONE_NODE = { replicas: 1, replicaGroups: 1 }
-const OPEN = { tls: { existingSecret: '' }, auth: { existingSecret: '' }, apply: { declaration: { users: null } } }
+const GENERATED = { tls: { existingSecret: '' }, auth: { existingSecret: '' } }
+const OPEN = { ...GENERATED, allowUnsecured: true, apply: { declaration: { users: null } } }
 const RESTORING = {
   backup: { ...ON_S3.backup, serviceAccountName: 'backups', extraEnv: [{ name: 'TZ', value: 'UTC' }] },
   restore: { enabled: true, snapshot: '2026-03-01 12:00' }
@@ -121,6 +122,7 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     ]
     // `helm upgrade --reuse-values` passes none of the values that an earlier chart did not have.
     const reused = {
+      allowUnsecured: null,
       gateway: null,
       upgrade: null,
       tunnel: null,
@@ -128,7 +130,16 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       ipFamily: null,
       platformAssignsIds: null
     }
-    for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others, openOnClaim, reused, ...services])
+    for (const values of [
+      EVERYTHING,
+      { ...EVERYTHING, ...ONE_NODE },
+      GENERATED,
+      OPEN,
+      others,
+      openOnClaim,
+      reused,
+      ...services
+    ])
       await release.validate(await release.template(values))
 
     const escalating = await release.template({ securityContext: { allowPrivilegeEscalation: true } })
@@ -152,7 +163,8 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       [{ config: { brokerName: 'a\nlistenPort=1' } }, /brokerName/],
       [{ config: { namesrvCredentials: '{}' } }, /password into a ConfigMap/],
       [{ auth: { nodesUser: 'admin' } }, /must differ/],
-      [{ auth: { existingSecret: '' } }, /set auth\.existingSecret/],
+      [{ ...GENERATED, allowUnsecured: true }, /set auth\.existingSecret/],
+      [{ ...GENERATED, backup: ON_CLAIM, restore: on }, /needs those in auth\.existingSecret/],
       [{ apply: { file: 'topics: {}' } }, /either apply\.declaration or apply\.file/],
       [{ backup: { schedule: '@daily' } }, /needs backup\.location/],
       [{ backup: { ...ON_CLAIM, existingClaim: '' } }, /needs backup\.existingClaim/],
@@ -398,6 +410,27 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     })
   })
 
+  it('generates its Secrets, and keeps them through an upgrade and a new installation', async t => {
+    const release = await prepare(t, 'generated')
+    const values = { ...GENERATED, ...QUICK }
+    await release.deploy(values, '--wait')
+    const env = await release.administratorOfNotes()
+    const send = async (body: string, given = env) => {
+      await using command = release.startWith(given, undefined, 'send', '-t', 'Orders', body)
+      assert.equal(await command.exited(), 0, command.stderr)
+    }
+    await send('first')
+    await assert.rejects(send('without TLS', {}), /TLS/)
+    await assert.rejects(send('without a user', { ROCKETMQ_TLS_CA: env['ROCKETMQ_TLS_CA'] }), /credentials|authenticat/)
+    await assert.rejects(release.validate(await release.template(values)), /immutable/)
+
+    await release.deploy(values, '--wait')
+    await Promise.all(release.runs('broker').map(run => run.process.kill()))
+    await release.uninstall()
+    await release.deploy(values, '--wait')
+    await send('second')
+  })
+
   it('fails no send in upgrades that go wrong', async t => {
     const release = await prepare(t, 'wrong')
     const values = { ...QUICK, upgrade: { waitSeconds: 1 } }
@@ -457,6 +490,19 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     await release.deploy({ ...QUICK, upgrade: { repair: true } })
     await release.deploy(QUICK)
     assert.deepEqual(await release.updateStrategy(), { type: 'RollingUpdate' })
+  })
+
+  it('upgrades an open release of the previous chart only with allowUnsecured', needsPrevious, async t => {
+    const release = await prepare(t, 'was-open')
+    const { allowUnsecured: _, ...asBefore } = { ...OPEN, ...QUICK }
+    release.chart = join(PREVIOUS_RELEASE!, 'examples/deployment/chart')
+    await release.deploy({ ...asBefore, image: { tag: 'previous' } }, '--wait')
+    release.chart = CHART
+    await assert.rejects(release.deploy(asBefore), /allowUnsecured: true/)
+    await assert.rejects(release.preSync(asBefore), /allowUnsecured: true/)
+    await release.deploy({ ...OPEN, ...QUICK }, '--wait')
+    await release.untilStarted(6)
+    await release.run(undefined, 'send', '-t', 'Orders', 'still open')
   })
 
   it('refuses to upgrade pods that probe /ready, as those before 0.6.0 do', async t => {

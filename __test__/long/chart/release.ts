@@ -1,5 +1,5 @@
 /**
- * The release `mq` of the chart in a namespace of its own, with the Secrets that docs/operate/kubernetes.md asks for.
+ * The release `mq` of the chart in a namespace of its own, with the Secrets that docs/operate/kubernetes.md describes.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -21,6 +21,7 @@ const manual = ['kubernetes.md', 'kubernetes-backups.md']
   .map(page => readFileSync(join(repositoryRoot(), 'docs/operate', page), 'utf8'))
   .join('')
 const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
+const OWN_SECRETS = /^```yaml\n(# secrets\.yaml\n.*?)^```/ms.exec(manual)![1]!
 /** The manual's further values for backups on S3. */
 export const ON_S3: { backup: object } = parse(/^```yaml\n(# backup\.yaml\n.*?)^```/ms.exec(manual)![1]!)
 
@@ -37,6 +38,7 @@ export class Release {
   readonly #runner: PodRunner
   #ca = ''
   #namesrvAddr = ''
+  #notes = ''
 
   private constructor(plane: ControlPlane, runner: PodRunner, namespace: string) {
     this.#plane = plane
@@ -63,7 +65,8 @@ export class Release {
 
   /** Runs Helm with the example of the manual, and these values on top. */
   #helm(command: string[], values: object, ...flags: string[]): Promise<string> {
-    const files = ['-f', this.#plane.file('example.yaml', EXAMPLE), '-f', this.#plane.file('values.json', values)]
+    const all = { 'example.yaml': EXAMPLE, 'secrets.yaml': OWN_SECRETS, 'values.json': values }
+    const files = Object.entries(all).flatMap(([name, content]) => ['-f', this.#plane.file(name, content)])
     return this.#plane.helm(...command, 'mq', this.chart, '-n', this.namespace, ...files, ...flags)
   }
 
@@ -103,7 +106,24 @@ export class Release {
     const notes = await this.#helm(['upgrade', '--install'], values, '--timeout=5m', ...flags).catch((error: Error) =>
       this.#failWithLogs(error)
     )
+    this.#notes = notes
     this.#namesrvAddr = this.#runner.withPorts(/namesrvAddr +(\S+)/.exec(notes)![1]!)
+  }
+
+  /** The variables of a command, from the user and the two Secrets that Helm has printed. */
+  async administratorOfNotes(): Promise<NodeJS.ProcessEnv> {
+    const commands = [...this.#notes.matchAll(/kubectl get secret -n (\S+) (\S+) .* index \.data "(.*?)"/g)]
+    const [password, ca] = await Promise.all(
+      commands.map(async ([, namespace, name, key]) => {
+        const { data } = await this.#plane.get<KubernetesObject>(`/api/v1/namespaces/${namespace}/secrets/${name}`)
+        return Buffer.from(data![key!]!, 'base64').toString()
+      })
+    )
+    return {
+      ROCKETMQ_ACCESS_KEY: /The administrator is (\w+)/.exec(this.#notes)![1],
+      ROCKETMQ_SECRET_KEY: password,
+      ROCKETMQ_TLS_CA: this.#plane.file(`${this.namespace}-generated.crt`, ca!)
+    }
   }
 
   #failWithLogs(error: Error): never {

@@ -76,8 +76,12 @@ storage:
   # By default the cluster's default class.
   className: ''
 
+# The nodes require TLS and users, and the chart generates the Secrets that `tls` and `auth` do not name.
+# With true it generates none, so the nodes have TLS and users only if those values name a Secret.
+allowUnsecured: false
+
 tls:
-  # A Secret with tls.crt, tls.key and the CA's certificate. Naming one turns TLS on.
+  # A Secret with tls.crt, tls.key and the CA's certificate. By default <name>-generated-tls.
   # The certificate must be valid for *.<name>.<namespace>.svc.<clusterDomain>, and for gRPC clients also without the "*.".
   # Clients outside need their own names in it too.
   existingSecret: ''
@@ -86,7 +90,7 @@ tls:
   mode: enforcing
 
 auth:
-  # A Secret with the two passwords below. Naming one turns authentication and authorization on.
+  # A Secret with the two passwords below. By default <name>-generated-auth.
   existingSecret: ''
   # The first super user. The apply Job, the backups and commands in `kubectl exec` act as this user.
   adminUser: admin

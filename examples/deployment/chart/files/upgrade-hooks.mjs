@@ -69,11 +69,17 @@ const readPods = () =>
   Promise.all(Array.from({ length: REPLICAS }, (_, ordinal) => request('GET', `${CORE}/pods/${NAME}-${ordinal}`)))
 
 /** Refuses what templates/checks.yaml refuses where `lookup` works. Resolves with the StatefulSet, if there is one. */
-async function checkSize() {
+async function checkValues() {
   const set = await request('GET', STATEFUL_SET)
   const replicas = Number(set?.spec.selector.matchLabels['rocketmq-native/nodes'] ?? REPLICAS)
   if (replicas !== REPLICAS)
     throw new Error(`replicas cannot change from ${replicas} to ${REPLICAS} in an upgrade: ${NODES_MANUAL}`)
+  const isOfEarlierChart = set !== undefined && !set.metadata.annotations?.['rocketmq-native/allow-unsecured']
+  if (isOfEarlierChart && process.env.GENERATES_SECRETS) {
+    throw new Error(
+      `${NAME} has run without users or without TLS, and its clients would be locked out: upgrade with allowUnsecured: true to keep it as it is`
+    )
+  }
   const groups = Number(set?.metadata.annotations?.['rocketmq-native/replica-groups'] ?? REPLICA_GROUPS)
   if (groups > REPLICA_GROUPS) {
     throw new Error(
@@ -99,7 +105,7 @@ async function awaitReadyPods() {
 }
 
 async function check() {
-  const set = await checkSize()
+  const set = await checkValues()
   if (set === undefined || REPLICAS === 1) return
   if ((await readPods()).some(isTooOld)) {
     throw new Error(
@@ -111,7 +117,7 @@ async function check() {
 }
 
 async function prepareRepair() {
-  const set = await checkSize()
+  const set = await checkValues()
   // The API server refuses OnDelete beside a partition, which the chart of 0.6.0 may have left.
   if (!set?.spec.updateStrategy.rollingUpdate) return
   await patch({ spec: { updateStrategy: { type: 'OnDelete', rollingUpdate: null } } })

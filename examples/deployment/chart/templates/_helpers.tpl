@@ -13,6 +13,25 @@
 {{- end }}
 {{- end }}
 
+{{/* The Secret with the passwords; empty if the nodes have no users. */}}
+{{- define "rocketmq.authSecret" -}}
+{{- if .Values.auth.existingSecret }}{{ .Values.auth.existingSecret }}
+{{- else if not .Values.allowUnsecured }}{{ include "rocketmq.name" . }}-generated-auth
+{{- end }}
+{{- end }}
+
+{{/* The Secret with the certificate; empty if the nodes have none. */}}
+{{- define "rocketmq.tlsSecret" -}}
+{{- if .Values.tls.existingSecret }}{{ .Values.tls.existingSecret }}
+{{- else if not .Values.allowUnsecured }}{{ include "rocketmq.name" . }}-generated-tls
+{{- end }}
+{{- end }}
+
+{{/* Whether the chart generates one of the two; empty if not. */}}
+{{- define "rocketmq.generatesSecrets" -}}
+{{- if not (or .Values.allowUnsecured (and .Values.auth.existingSecret .Values.tls.existingSecret)) }}true{{ end }}
+{{- end }}
+
 {{- define "rocketmq.labels" -}}
 app.kubernetes.io/name: rocketmq-native
 app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
@@ -95,7 +114,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- define "rocketmq.clusterEnv" -}}
 - name: NAMESRV_ADDR
   value: {{ include "rocketmq.namesrvAddr" . | quote }}
-{{- if .Values.tls.existingSecret }}
+{{- if include "rocketmq.tlsSecret" $ }}
 - name: ROCKETMQ_TLS_CA
   value: /etc/rocketmq/tls/ca.crt
 {{- end }}
@@ -105,12 +124,12 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- define "rocketmq.clientEnv" -}}
 {{ include "rocketmq.clusterEnv" . }}
 {{- with .Values.auth }}
-{{- if .existingSecret }}
+{{- if include "rocketmq.authSecret" $ }}
 - name: ROCKETMQ_ACCESS_KEY
   value: {{ quote .adminUser }}
 - name: ROCKETMQ_SECRET_KEY
   valueFrom:
-    secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .adminPasswordKey }} }
+    secretKeyRef: { name: {{ include "rocketmq.authSecret" $ | quote }}, key: {{ quote .adminPasswordKey }} }
 {{- end }}
 {{- end }}
 {{- end }}
@@ -119,7 +138,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- define "rocketmq.caVolume" -}}
 - name: tls
   secret:
-    secretName: {{ quote .Values.tls.existingSecret }}
+    secretName: {{ include "rocketmq.tlsSecret" $ | quote }}
     items:
       - { key: {{ quote .Values.tls.caKey }}, path: ca.crt }
 {{- end }}
@@ -177,7 +196,7 @@ waitSeconds: {{ dig "waitSeconds" 60 $given }}
 {{/* The start of the spec of a Service for clients outside. It takes Values, the values of the `service`, and its default `type`. */}}
 {{- define "rocketmq.outsideService" -}}
 {{- $type := .service.type | default .type }}
-{{- if and (eq $type "LoadBalancer") (not .Values.auth.existingSecret) (not .service.loadBalancerSourceRanges) }}
+{{- if and (eq $type "LoadBalancer") .Values.allowUnsecured (not .Values.auth.existingSecret) (not .service.loadBalancerSourceRanges) }}
 {{- fail "a LoadBalancer would give everybody full access: set auth.existingSecret, or the Service's loadBalancerSourceRanges" }}
 {{- end }}
 {{- if and .service.nodePort (eq $type "ClusterIP") }}

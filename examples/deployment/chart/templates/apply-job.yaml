@@ -34,7 +34,7 @@ spec:
             - --wait={{ .Values.apply.timeoutSeconds }}s
           env: {{- include "rocketmq.clientEnv" . | nindent 12 }}
           resources: {{ toJson .Values.apply.resources }}
-          {{- if .Values.tls.existingSecret }}
+          {{- if include "rocketmq.tlsSecret" $ }}
           volumeMounts:
             - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
           {{- end }}
@@ -57,13 +57,13 @@ spec:
           resources: {{ toJson .Values.apply.resources }}
           volumeMounts:
             - { name: config, mountPath: /etc/rocketmq/config, readOnly: true }
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
             {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
-        {{- if .Values.tls.existingSecret }}
+        {{- if include "rocketmq.tlsSecret" $ }}
         {{- include "rocketmq.caVolume" . | nindent 8 }}
         {{- end }}
 {{- end }}

@@ -46,7 +46,7 @@ spec:
               {{- end }}
               resources: {{ toJson $backup.resources }}
               volumeMounts:
-                {{- if .Values.tls.existingSecret }}
+                {{- if include "rocketmq.tlsSecret" $ }}
                 - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
                 {{- end }}
                 {{- if $isOnClaim }}
@@ -54,7 +54,7 @@ spec:
                 {{- end }}
                 - { name: tmp, mountPath: /tmp }
           volumes:
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             {{- include "rocketmq.caVolume" . | nindent 12 }}
             {{- end }}
             {{- if $isOnClaim }}

@@ -36,7 +36,7 @@
 {{- if hasKey $declared "Error" }}
 {{- fail "apply.file is not a YAML or JSON map: `rocketmq-native apply --dry-run` names the line" }}
 {{- end }}
-{{- if and $declared.users (not .Values.auth.existingSecret) }}
+{{- if and $declared.users (not (include "rocketmq.authSecret" $)) }}
 {{- fail "users are declared, but nobody would be asked for a password: set auth.existingSecret" }}
 {{- end }}
 {{- range $user, $entry := $declared.users }}
@@ -59,6 +59,10 @@
 {{- if (.Values.restore).enabled }}
 {{- $location := .Values.restore.location | default .Values.backup.location }}
 {{- $locations = append $locations (required "restore.enabled needs backup.location or restore.location" $location) }}
+{{- $passwords := include "rocketmq.authSecret" . }}
+{{- if and $passwords (not .Values.auth.existingSecret) (not (lookup "v1" "Secret" .Release.Namespace $passwords)) }}
+{{- fail "the users of a backup come back with their passwords, so restore.enabled needs those in auth.existingSecret" }}
+{{- end }}
 {{- else if or (.Values.restore).snapshot (.Values.restore).location }}
 {{- fail "restore.snapshot and restore.location need restore.enabled, or the nodes would start empty" }}
 {{- end }}
@@ -73,6 +77,10 @@
 {{- $had := dig "spec" "selector" "matchLabels" "rocketmq-native/nodes" $replicas . | int }}
 {{- if ne $had $replicas }}
 {{- fail (printf "replicas cannot change from %d to %d in an upgrade: see \"Changing the number of nodes\" in docs/operate/kubernetes-upgrades.md" $had $replicas) }}
+{{- end }}
+{{- /* The charts up to 0.9.0 generated no Secrets, and have no such annotation. */}}
+{{- if and (include "rocketmq.generatesSecrets" $) (not (dig "metadata" "annotations" "rocketmq-native/allow-unsecured" "" .)) }}
+{{- fail (printf "%s has run without users or without TLS, and its clients would be locked out: upgrade with allowUnsecured: true to keep it as it is" $name) }}
 {{- end }}
 {{- $hadGroups := dig "metadata" "annotations" "rocketmq-native/replica-groups" $groups . | int }}
 {{- if gt $hadGroups $groups }}

@@ -67,6 +67,9 @@ spec:
             - {{ printf "--gateway-host-name=%s" . | quote }}
             {{- end }}
             {{- end }}
+            {{- if not (include "rocketmq.authSecret" .) }}
+            - --allow-unsecured
+            {{- end }}
             {{- range $gateway.origins }}
             - {{ printf "--gateway-origin=%s" . | quote }}
             {{- end }}
@@ -91,14 +94,14 @@ spec:
               exec: { command: [sleep, '5'] }
           resources: {{ $gateway.resources | default dict | toJson }}
           volumeMounts:
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
             {{- end }}
             {{- if $secret }}
             - { name: https, mountPath: /etc/rocketmq/https, readOnly: true }
             {{- end }}
       volumes:
-        {{- if .Values.tls.existingSecret }}
+        {{- if include "rocketmq.tlsSecret" $ }}
         {{- include "rocketmq.caVolume" . | nindent 8 }}
         {{- end }}
         {{- if $secret }}

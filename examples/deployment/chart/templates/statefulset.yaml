@@ -16,6 +16,7 @@ metadata:
   labels: {{- include "rocketmq.labels" . | nindent 4 }}
   annotations:
     rocketmq-native/replica-groups: {{ quote .Values.replicaGroups }}
+    rocketmq-native/allow-unsecured: {{ .Values.allowUnsecured | default false | quote }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ .Values.replicas }}
@@ -73,18 +74,18 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             - name: ROCKETMQ_TLS_CA
               value: /etc/rocketmq/tls/ca.crt
             {{- end }}
             {{- with .Values.auth }}
-            {{- if .existingSecret }}
+            {{- if include "rocketmq.authSecret" $ }}
             # Nodes that wait for their cluster know no other user yet.
             - name: ROCKETMQ_ACCESS_KEY
               value: {{ quote .nodesUser }}
             - name: ROCKETMQ_SECRET_KEY
               valueFrom:
-                secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .nodesPasswordKey }} }
+                secretKeyRef: { name: {{ include "rocketmq.authSecret" $ | quote }}, key: {{ quote .nodesPasswordKey }} }
             {{- end }}
             {{- end }}
             {{- include "rocketmq.backupEnv" .Values.backup | nindent 12 }}
@@ -95,7 +96,7 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /data }
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
             {{- end }}
             {{- if $restoresFromClaim }}
@@ -129,7 +130,7 @@ spec:
             - --peers={{ include "rocketmq.namesrvAddr" . | replace ";" "," }}
             - --replica-groups={{ .Values.replicaGroups }}
             {{- end }}
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             - --tls-mode={{ .Values.tls.mode }}
             - --tls-cert=/etc/rocketmq/tls/tls.crt
             - --tls-key=/etc/rocketmq/tls/tls.key
@@ -137,8 +138,10 @@ spec:
             - --name-server-ca=/etc/rocketmq/tls/ca.crt
             {{- end }}
             {{- end }}
-            {{- if .Values.auth.existingSecret }}
+            {{- if include "rocketmq.authSecret" $ }}
             - --auth
+            {{- else }}
+            - --allow-unsecured
             {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
@@ -148,18 +151,18 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
             {{- include "rocketmq.clientEnv" . | nindent 12 }}
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             # Commands in the pod connect to 127.0.0.1, which the certificate does not name. All nodes have the same one.
             - name: ROCKETMQ_TLS_SERVER_NAME
               value: {{ $host }}
             {{- end }}
             {{- with .Values.auth }}
-            {{- if .existingSecret }}
+            {{- if include "rocketmq.authSecret" $ }}
             - name: ROCKETMQ_NAMESRV_ACCESS_KEY
               value: {{ quote .nodesUser }}
             - name: ROCKETMQ_NAMESRV_SECRET_KEY
               valueFrom:
-                secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .nodesPasswordKey }} }
+                secretKeyRef: { name: {{ include "rocketmq.authSecret" $ | quote }}, key: {{ quote .nodesPasswordKey }} }
             {{- end }}
             {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
@@ -178,7 +181,7 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: config, mountPath: /etc/rocketmq/config, readOnly: true }
-            {{- if .Values.tls.existingSecret }}
+            {{- if include "rocketmq.tlsSecret" $ }}
             # Without subPath, so that a renewed certificate arrives. The broker then loads it.
             - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
             {{- end }}
@@ -187,10 +190,10 @@ spec:
         - name: config
           configMap: { name: {{ $name }} }
         {{- with .Values.tls }}
-        {{- if .existingSecret }}
+        {{- if include "rocketmq.tlsSecret" $ }}
         - name: tls
           secret:
-            secretName: {{ quote .existingSecret }}
+            secretName: {{ include "rocketmq.tlsSecret" $ | quote }}
             items:
               - { key: tls.crt, path: tls.crt }
               - { key: tls.key, path: tls.key }
