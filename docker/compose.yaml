@@ -36,7 +36,7 @@ services:
       - sh
       - -c
       - |
-        [ -e /data/security/client.env ] || exec rocketmq-native console --console-host 0.0.0.0 --allow-unsecured
+        [ -e /data/security ] || exec rocketmq-native console --console-host 0.0.0.0 --allow-unsecured
         . /data/security/client.env
         export ROCKETMQ_CONSOLE_PASSWORD="$$ROCKETMQ_SECRET_KEY"
         exec rocketmq-native console --console-host 0.0.0.0 --console-login "$$ROCKETMQ_ACCESS_KEY"
