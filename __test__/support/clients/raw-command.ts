@@ -18,8 +18,8 @@ export interface RawAnswer {
   readonly body: Buffer
 }
 
-function frameOf(code: number, extFields: Readonly<Record<string, string>>, body: Uint8Array): Buffer {
-  const header = { code, extFields, flag: 0, language: 'OTHER', opaque: 1, serializeTypeCurrentRPC: 'JSON', version: 0 }
+function frameOf(code: number, extFields: Readonly<Record<string, string>>, body: Uint8Array, version: number): Buffer {
+  const header = { code, extFields, flag: 0, language: 'OTHER', opaque: 1, serializeTypeCurrentRPC: 'JSON', version }
   const json = Buffer.from(JSON.stringify(header))
   const lengths = Buffer.alloc(8)
   lengths.writeInt32BE(4 + json.length + body.length)
@@ -40,12 +40,13 @@ export async function rawCommand(
   code: number,
   extFields: Readonly<Record<string, string>> = {},
   body: Uint8Array = Buffer.alloc(0),
-  tls?: ConnectionOptions
+  tls?: ConnectionOptions,
+  version = 0
 ): Promise<RawAnswer> {
   const socket = tls === undefined ? connect(port, '127.0.0.1') : connectTls(port, '127.0.0.1', tls)
   try {
     await once(socket, tls === undefined ? 'connect' : 'secureConnect')
-    socket.setNoDelay(true).write(frameOf(code, extFields, body))
+    socket.setNoDelay(true).write(frameOf(code, extFields, body, version))
     let received = Buffer.alloc(0)
     for await (const chunk of socket) {
       received = Buffer.concat([received, chunk as Buffer])

@@ -26,7 +26,7 @@ pub mod event;
 mod group;
 mod index;
 mod lanes;
-mod limits;
+pub mod limits;
 mod lite;
 mod message;
 pub mod meta;

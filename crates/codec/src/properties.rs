@@ -1,6 +1,9 @@
 //! Java's property files (`java.util.Properties#load`): `key=value`, `key: value`, `key value`, comments after `#` or
 //! `!`, lines continued by a backslash, and the escapes `\t \n \r \f \uXXXX`.
 
+/// A request can carry such a text, and a line of two bytes takes a hundred once it is read.
+const MAX_PROPERTIES: usize = 10_000;
+
 /// A text that is not a property file.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
@@ -38,6 +41,9 @@ pub fn parse_properties(text: &str) -> Result<Vec<Property>, PropertiesError> {
         let line = line.trim_start_matches(|character: char| character.is_whitespace() || character == '\u{feff}');
         if continued.is_none() && (line.is_empty() || line.starts_with(['#', '!'])) {
             continue;
+        }
+        if properties.len() == MAX_PROPERTIES {
+            return Err(PropertiesError { line: index + 1, what: "there are more than 10,000 settings" });
         }
         let (began, mut logical) = continued.take().unwrap_or((index + 1, String::new()));
         if line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {

@@ -75,7 +75,7 @@ pub(crate) fn handle(
     let name = || bounded(field(request, "brokerName")?);
     Ok(match request.code {
         RAFT_REQUEST => {
-            let envelope = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
+            let envelope = json_body(request)?;
             async move { Ok(Response::new((), node.consensus.receive(connection, envelope).await?)) }.boxed()
         }
         request_code::CONTROLLER_GET_STATUS => async move { Response::json(&node.consensus.status()) }.boxed(),

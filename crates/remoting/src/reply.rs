@@ -142,7 +142,7 @@ pub fn needed<T>(value: Option<T>, name: &str) -> Result<T, Refusal> {
     value.ok_or_else(|| Refusal::system_error(format_args!("the custom field <{name}> is null")))
 }
 
-/// The JSON body of a request.
+/// The JSON body of a request, of at most [`json::MAX_REQUEST_ELEMENTS`].
 pub fn json_body<T: DeserializeOwned>(request: &Command<'_>) -> Result<T, Refusal> {
-    json::from_slice(request.body).map_err(Refusal::system_error)
+    json::from_request(request.body).map_err(Refusal::system_error)
 }

@@ -38,10 +38,16 @@ pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
 const MESSAGE_TYPES: [&str; 8] =
     ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED", lite::TYPE];
 
+/// Attributes that one request changes.
+const MAX_CHANGES: usize = 1_024;
+
 /// Reads `+key=value,-key` (`AttributeParser#parseToMap`). Keys keep their sign.
 pub fn parse(text: &str) -> Result<Attributes, String> {
     let mut attributes = Attributes::new();
     for change in text.split(',').filter(|change| !change.is_empty()) {
+        if attributes.len() == MAX_CHANGES {
+            return Err(format!("a request changes at most {MAX_CHANGES} attributes"));
+        }
         let (key, value) = match change.split_once('=') {
             Some((key, _)) if !key.contains('+') => {
                 return Err(format!("add/alter attribute format is wrong: {key}", key = excerpt(key)));

@@ -33,7 +33,11 @@ pub fn of_tables(core: &Core, connection: u64) -> std::io::Result<Vec<u8>> {
 pub fn of_progress(core: &Core, with_queue_ends: bool, digests: &[u8]) -> std::io::Result<Vec<u8>> {
     // On an idle link these requests are the most frequent contact.
     core.writer.replicas.note_contact();
-    let known = if digests.is_empty() { Digests::new() } else { serde_json::from_slice(digests)? };
+    let known = if digests.is_empty() {
+        Digests::new()
+    } else {
+        rocketmq_codec::json::from_request(digests).map_err(std::io::Error::other)?
+    };
     Ok(serde_json::to_vec(&progress(core, with_queue_ends, &known))?)
 }
 

@@ -70,7 +70,7 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
         for (client_id, call) in calls {
             if let Ok(answer) = call.answer().await
                 && answer.code == response_code::SUCCESS
-                && let Ok(told) = json::from_slice::<GetConsumerStatusBody>(&answer.body)
+                && let Ok(told) = json::from_request::<GetConsumerStatusBody>(&answer.body)
             {
                 body.consumer_table.insert(client_id, told.message_queue_table);
             }

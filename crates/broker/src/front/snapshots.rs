@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rocketmq_broker_core::context::Core;
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Handled, field, succeed, succeed_with_body};
+use rocketmq_remoting::reply::{Handled, field, json_body, succeed, succeed_with_body};
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Snapshots of more than one page that are kept at a time.
@@ -68,6 +68,6 @@ pub(super) fn read_store<T: serde::de::DeserializeOwned>(
     out: &mut Vec<u8>,
     serve: fn(&T, &Core) -> Result<Vec<u8>, Refusal>,
 ) -> Handled {
-    let wanted: T = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
+    let wanted: T = json_body(request)?;
     succeed_with_body(request, out, &serve(&wanted, core)?)
 }

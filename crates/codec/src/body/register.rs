@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{JavaEnum, TopicConfig, TopicConfigSerializeWrapper, TopicFilterType, TopicQueueMappingInfo};
 use crate::bytes::Reader;
 use crate::compression::{self, CompressionError, CompressionType};
-use crate::json::{self, JsonError};
+use crate::json::{Budget, JsonError};
 
 /// Version V5_0_0, from which on the compressed form ends with the mappings of static topics.
 const V5_0_0: i32 = 413;
@@ -55,24 +55,28 @@ impl RegisterBrokerBody {
     /// # Errors
     /// [`RegisterBodyError`] naming the part that cannot be read.
     pub fn decode(body: &[u8], compressed: bool, version: i32, max_bytes: usize) -> Result<Self, RegisterBodyError> {
+        let budget = &mut Budget::of_request();
         if !compressed {
-            return part_json("all", body);
+            return part_json(budget, "all", body);
         }
         let inflated = compression::decompress(CompressionType::Zlib, body, max_bytes)?;
         let mut reader = Reader::new(&inflated);
         let mut next = |part| reader.i32_prefixed().ok_or(RegisterBodyError::Short { part });
-        let data_version = part_json("data version", next("data version")?)?;
+        let data_version = part_json(budget, "data version", next("data version")?)?;
         let mut wrapper = TopicConfigSerializeWrapper { data_version, ..TopicConfigSerializeWrapper::default() };
         let short = |part| RegisterBodyError::Short { part };
         for _ in 0..reader.i32().ok_or(short("topic count"))? {
-            let topic = parse_topic(reader.i32_prefixed().ok_or(short("topic"))?)?;
+            let topic = parse_topic(budget, reader.i32_prefixed().ok_or(short("topic"))?)?;
             wrapper.topic_config_table.insert(topic.topic_name.clone(), topic);
         }
-        let filter_server_list = part_json("filter servers", reader.i32_prefixed().ok_or(short("filter servers"))?)?;
+        let filter_server_list =
+            part_json(budget, "filter servers", reader.i32_prefixed().ok_or(short("filter servers"))?)?;
         if version >= V5_0_0 {
             let mut mappings = BTreeMap::new();
             for _ in 0..reader.i32().ok_or(short("mapping count"))? {
-                let info: TopicQueueMappingInfo = part_json("mapping", reader.i32_prefixed().ok_or(short("mapping"))?)?;
+                count(budget, "mapping")?;
+                let info: TopicQueueMappingInfo =
+                    part_json(budget, "mapping", reader.i32_prefixed().ok_or(short("mapping"))?)?;
                 mappings.insert(info.topic.clone(), info);
             }
             wrapper.topic_queue_mapping_info_map = Some(mappings);
@@ -81,13 +85,22 @@ impl RegisterBrokerBody {
     }
 }
 
-fn part_json<T: serde::de::DeserializeOwned>(part: &'static str, bytes: &[u8]) -> Result<T, RegisterBodyError> {
-    json::from_slice(bytes).map_err(|source| RegisterBodyError::Json { part, source })
+fn part_json<T: serde::de::DeserializeOwned>(
+    budget: &mut Budget,
+    part: &'static str,
+    bytes: &[u8],
+) -> Result<T, RegisterBodyError> {
+    budget.read(bytes).map_err(|source| RegisterBodyError::Json { part, source })
+}
+
+fn count(budget: &mut Budget, part: &'static str) -> Result<(), RegisterBodyError> {
+    budget.take_one().map_err(|source| RegisterBodyError::Json { part, source })
 }
 
 /// `TopicConfig.java#decode`: name, read queues, write queues, permissions, filter type, attributes as JSON, separated
 /// by spaces.
-fn parse_topic(line: &[u8]) -> Result<TopicConfig, RegisterBodyError> {
+fn parse_topic(budget: &mut Budget, line: &[u8]) -> Result<TopicConfig, RegisterBodyError> {
+    count(budget, "topic")?;
     let text = String::from_utf8_lossy(line);
     let mut parts = text.splitn(6, ' ');
     let malformed = || RegisterBodyError::Topic(text.clone().into_owned());
@@ -98,7 +111,7 @@ fn parse_topic(line: &[u8]) -> Result<TopicConfig, RegisterBodyError> {
     topic.perm = number()?;
     topic.topic_filter_type = Some(parts.next().and_then(TopicFilterType::from_name).ok_or_else(malformed)?);
     if let Some(attributes) = parts.next().filter(|attributes| !attributes.is_empty()) {
-        topic.attributes = part_json("topic attributes", attributes.as_bytes())?;
+        topic.attributes = part_json(budget, "topic attributes", attributes.as_bytes())?;
     }
     Ok(topic)
 }

@@ -11,6 +11,10 @@ use crate::bytes::Reader;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExtFields<'a>(Repr<'a>);
 
+/// No request or response has a tenth as many. Each is copied to check a signature, and passed over by every lookup.
+pub(super) const MAX_FIELDS: usize = 1_024;
+pub(super) const TOO_MANY_FIELDS: &str = "more than 1,024 ext fields";
+
 /// Name and value of a field of a JSON header.
 pub(super) type JsonField<'a> = (Cow<'a, str>, Cow<'a, str>);
 
@@ -33,7 +37,12 @@ impl<'a> ExtFields<'a> {
         // Lengths and text of ordinary fields are all ASCII, so one vectorised scan saves a check per field.
         let ascii = block.is_ascii();
         let mut reader = Reader::new(block);
+        let mut fields = 0;
         while reader.remaining() != 0 {
+            fields += 1;
+            if fields > MAX_FIELDS {
+                return Err(FrameError::Binary(TOO_MANY_FIELDS));
+            }
             let key = reader.i16_prefixed().ok_or(FrameError::Binary("ext field name length"))?;
             let value = reader.i32_prefixed().ok_or(FrameError::Binary("ext field value length"))?;
             if !ascii && (std::str::from_utf8(key).is_err() || std::str::from_utf8(value).is_err()) {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::ext::JsonField;
+use super::ext::{JsonField, MAX_FIELDS, TOO_MANY_FIELDS};
 use super::{Command, ExtFields, FrameError, SerializeType};
 use crate::json::scan::{ScanError, Scanner, Token};
 use crate::language_code;
@@ -79,6 +79,9 @@ fn read_ext<'a>(scanner: &mut Scanner<'a>) -> Result<Vec<JsonField<'a>>, ScanErr
     let mut fields = Vec::with_capacity(16);
     let mut first = true;
     while let Some(name) = scanner.next_member(&mut first)? {
+        if fields.len() == MAX_FIELDS {
+            return Err(ScanError { at: scanner.at(), what: TOO_MANY_FIELDS });
+        }
         if let Some(value) = text(scanner.value()?) {
             fields.push((name, value));
         }

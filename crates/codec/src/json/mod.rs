@@ -10,6 +10,7 @@ pub(crate) mod scan;
 mod tokens;
 mod write;
 
-pub use read::{JsonError, from_slice};
+pub(crate) use read::Budget;
+pub use read::{JsonError, MAX_REQUEST_ELEMENTS, from_request, from_slice};
 pub(crate) use write::{RAW_KEY, write_string};
 pub use write::{to_vec, to_vec_pretty, to_vec_strict};

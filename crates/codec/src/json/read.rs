@@ -32,7 +32,13 @@ pub enum JsonError {
         /// What was expected and found.
         what: String,
     },
+    /// A request has more than [`MAX_REQUEST_ELEMENTS`].
+    #[error("the request has more than {MAX_REQUEST_ELEMENTS} elements in its lists and maps; split it")]
+    TooManyElements,
 }
+
+/// Entries of all lists and maps in one request. An entry of three bytes can take hundreds once it is read.
+pub const MAX_REQUEST_ELEMENTS: usize = 500_000;
 
 /// Reads a body or a file, tolerating what fastjson writes and reads: integer and object map keys without quotes,
 /// numbers and booleans in quotes, numbers where text is expected, null for a member with a default; comments, single
@@ -41,15 +47,51 @@ pub enum JsonError {
 /// # Errors
 /// [`JsonError`], with the line.
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonError> {
-    // Nearly every text fits as it stands. This also keeps the nulls of a type that can hold them.
-    let mut reader = Reader::of_all_members(bytes)?;
-    if let Ok(value) = reader.value(PhantomData)
-        && reader.tokens.end().is_ok()
-    {
-        return Ok(value);
+    Budget { elements: usize::MAX }.read(bytes)
+}
+
+/// As [`from_slice`], for a text that a client has sent. It stops reading at [`MAX_REQUEST_ELEMENTS`].
+///
+/// # Errors
+/// [`JsonError`].
+pub fn from_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonError> {
+    Budget::of_request().read(bytes)
+}
+
+/// The elements that the texts of one request may still have.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Budget {
+    elements: usize,
+}
+
+impl Budget {
+    pub(crate) fn of_request() -> Self {
+        Self { elements: MAX_REQUEST_ELEMENTS }
     }
-    // A null member now leaves the default, which is what Java's setters amount to for every type used here.
-    Reader::of_effective_members(bytes)?.value(PhantomData).map_err(|misfit| JsonError::shape(bytes, misfit))
+
+    pub(crate) fn take_one(&mut self) -> Result<(), JsonError> {
+        self.elements = self.elements.checked_sub(1).ok_or(JsonError::TooManyElements)?;
+        Ok(())
+    }
+
+    pub(crate) fn read<T: DeserializeOwned>(&mut self, bytes: &[u8]) -> Result<T, JsonError> {
+        // Nearly every text fits as it stands. This also keeps the nulls of a type that can hold them.
+        let mut reader = Reader::of_all_members(bytes, *self)?;
+        if let Ok(value) = reader.value(PhantomData)
+            && reader.tokens.end().is_ok()
+        {
+            *self = reader.budget;
+            return Ok(value);
+        }
+        if reader.is_over_budget {
+            return Err(JsonError::TooManyElements);
+        }
+        // A null member now leaves the default, which is what Java's setters amount to for every type used here.
+        let mut reader = Reader::of_effective_members(bytes, *self)?;
+        let value = reader.value(PhantomData).map_err(|misfit| reader.error_of(bytes, misfit))?;
+        *self = reader.budget;
+        Ok(value)
+    }
 }
 
 impl JsonError {
@@ -155,17 +197,27 @@ struct Reader<'a> {
     name: Option<Cow<'a, str>>,
     /// The sorted positions of the members to pass over.
     overruled: Vec<usize>,
+    budget: Budget,
+    is_over_budget: bool,
 }
 
 impl<'a> Reader<'a> {
-    fn of_all_members(bytes: &'a [u8]) -> Result<Self, JsonError> {
+    fn of_all_members(bytes: &'a [u8], budget: Budget) -> Result<Self, JsonError> {
         let tokens = Tokens::new(bytes).map_err(|error| JsonError::syntax(bytes, error))?;
-        Ok(Self { tokens, name: None, overruled: Vec::new() })
+        Ok(Self { tokens, name: None, overruled: Vec::new(), budget, is_over_budget: false })
     }
 
-    fn of_effective_members(bytes: &'a [u8]) -> Result<Self, JsonError> {
+    fn of_effective_members(bytes: &'a [u8], budget: Budget) -> Result<Self, JsonError> {
         let overruled = overruled_members(bytes).map_err(|error| JsonError::syntax(bytes, error))?;
-        Ok(Self { overruled, ..Self::of_all_members(bytes)? })
+        Ok(Self { overruled, ..Self::of_all_members(bytes, budget)? })
+    }
+
+    fn error_of(&self, bytes: &[u8], misfit: Misfit) -> JsonError {
+        if self.is_over_budget { JsonError::TooManyElements } else { JsonError::shape(bytes, misfit) }
+    }
+
+    fn count_element(&mut self) -> Result<(), Misfit> {
+        self.budget.take_one().inspect_err(|_| self.is_over_budget = true).map_err(Misfit::custom)
     }
 
     fn token(&mut self) -> Result<Token<'a>, Misfit> {
@@ -296,7 +348,6 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128() deserialize_f32() deserialize_f64());
     same_as!(deserialize_str: deserialize_string() deserialize_char() deserialize_identifier());
     same_as!(deserialize_seq: deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize));
-    same_as!(deserialize_map: deserialize_struct(&'static str, Names));
     same_as!(deserialize_any: deserialize_bytes() deserialize_byte_buf() deserialize_unit()
         deserialize_unit_struct(&'static str));
 
@@ -335,6 +386,13 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         self.members(visitor)
     }
 
+    fn deserialize_struct<V: Visitor<'de>>(self, _: &'static str, _: Names, visitor: V) -> Result<V::Value, Misfit> {
+        self.open(b'{', &visitor)?;
+        let value = visitor.visit_map(Fields(self))?;
+        self.close(b'}')?;
+        Ok(value)
+    }
+
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
         if self.takes_null()? { visitor.visit_none() } else { visitor.visit_some(self) }
     }
@@ -362,7 +420,11 @@ impl<'de> de::SeqAccess<'de> for Reader<'de> {
     type Error = Misfit;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
-        if self.tokens.has_more(b']') { Ok(Some(self.value(seed)?)) } else { Ok(None) }
+        if !self.tokens.has_more(b']') {
+            return Ok(None);
+        }
+        self.count_element()?;
+        self.value(seed).map(Some)
     }
 }
 
@@ -370,11 +432,30 @@ impl<'de> de::MapAccess<'de> for Reader<'de> {
     type Error = Misfit;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
-        if self.next_member()? { Ok(Some(self.value(seed)?)) } else { Ok(None) }
+        if !self.next_member()? {
+            return Ok(None);
+        }
+        self.count_element()?;
+        self.value(seed).map(Some)
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Misfit> {
         self.value(seed)
+    }
+}
+
+/// The members of a struct. Unlike the entries of a map, they take no more memory however many there are.
+struct Fields<'r, 'de>(&'r mut Reader<'de>);
+
+impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
+    type Error = Misfit;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
+        if self.0.next_member()? { Ok(Some(self.0.value(seed)?)) } else { Ok(None) }
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Misfit> {
+        self.0.value(seed)
     }
 }
 
@@ -420,7 +501,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
         de::Deserializer::deserialize_seq(self.content()?, visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, _: Names, visitor: V) -> Result<V::Value, Misfit> {
-        de::Deserializer::deserialize_map(self.content()?, visitor)
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Misfit> {
+        de::Deserializer::deserialize_struct(self.content()?, "", fields, visitor)
     }
 }

@@ -236,3 +236,18 @@ proptest! {
         let _ = Command::decode(&frame(&text));
     }
 }
+
+#[test]
+fn a_request_is_limited_by_its_elements_and_a_file_is_not() {
+    let groups = |count: usize, first: &str| {
+        format!(r#"{{{first}"producerDataSet":[{}]}}"#, r#"{"groupName":"g"},"#.repeat(count)).into_bytes()
+    };
+    // The null makes it read the text twice.
+    for first in ["", r#""clientID":null,"#] {
+        let read = json::from_request::<HeartbeatData>(&groups(json::MAX_REQUEST_ELEMENTS, first)).unwrap();
+        assert_eq!(read.producer_data_set.len(), json::MAX_REQUEST_ELEMENTS);
+        let refused = json::from_request::<HeartbeatData>(&groups(json::MAX_REQUEST_ELEMENTS + 1, first));
+        assert!(matches!(refused, Err(JsonError::TooManyElements)));
+    }
+    json::from_slice::<HeartbeatData>(&groups(json::MAX_REQUEST_ELEMENTS + 1, "")).unwrap();
+}
