@@ -87,6 +87,23 @@ describe('a secured server', () => {
     assert.doesNotMatch(log.join('\n'), /-secret/)
   })
 
+  it('registers only with a name server whose certificate names the host, unless it is told not to check', async () => {
+    await using nameServer = await NameServer.start({ port: 0, tls: SERVER_TLS })
+    await using admin = new Admin({ namesrvAddr: nameServer.address, tls: { ca } })
+    await admin.start()
+    const options = {
+      nameServers: [nameServer.address.replace('127.0.0.1', 'localhost')],
+      tls: { ...SERVER_TLS, nameServerCa: ca }
+    }
+    {
+      let log = ''
+      await using _ = await startServer({ ...options, onEvent: line => (log += line) })
+      await until('the name is refused', () => /not valid for name "localhost".*verifyHostName/.test(log))
+    }
+    await using _ = await startServer({ ...options, config: { 'tls.client.verifyHostName': false } })
+    await admin.topics.create('Orders')
+  })
+
   it('registers with an external name server only with its credentials, and verifies its certificate', async () => {
     await using nameServer = await NameServer.start({ port: 0, tls: SERVER_TLS, credentials: BROKERS })
     await using admin = new Admin({ namesrvAddr: nameServer.address, tls: { ca } })

@@ -54,6 +54,7 @@ pub(super) const KEYS: &[(&str, Setter)] = &[
     ("tls.client.keyPassword", set!(tls.client.key_password, secret)),
     ("tls.client.trustCertPath", set!(tls.client.authorities, path)),
     ("tls.client.authServer", |config, text| flag(text).map(|verify| config.tls.verify_server = Some(verify))),
+    ("tls.client.verifyHostName", |config, text| flag(text).map(|verify| config.tls.ignores_host_names = !verify)),
     ("tls.protocols", set!(tls.protocols, names)),
     ("tls.ciphers", set!(tls.ciphers, names)),
     // With these Apache ignores the files, or accepts any client certificate. Here files are always used and verified.

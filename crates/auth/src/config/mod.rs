@@ -90,6 +90,9 @@ impl SecurityConfig {
             self.acl.authorization_enabled = true;
             self.acl.migrate_from_v1 |= self.acl.init_user.is_none();
         }
+        if self.tls.server.certificate.is_some() && !self.given.contains("tls.server.mode") {
+            self.tls.mode = TlsMode::Enforcing;
+        }
         if self.has_own_name_server {
             // That connection does not leave the machine.
             self.tls.outgoing = self.tls.mode == TlsMode::Enforcing;

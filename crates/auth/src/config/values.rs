@@ -136,7 +136,7 @@ pub enum ClientAuth {
 /// `TlsSystemConfig.java`.
 #[derive(Debug, Clone, Default)]
 pub struct TlsConfig {
-    /// `tls.server.mode`.
+    /// `tls.server.mode`. Default: enforcing with a certificate, else permissive.
     pub mode: TlsMode,
     /// `tls.server.need.client.auth`.
     pub client_auth: ClientAuth,
@@ -148,6 +148,8 @@ pub struct TlsConfig {
     pub client: TlsFiles,
     /// `tls.client.authServer`. Default: true if `tls.client.trustCertPath` is set.
     pub verify_server: Option<bool>,
+    /// `tls.client.verifyHostName=false`, not Apache's: a verified certificate need not name the host that was dialed.
+    pub ignores_host_names: bool,
     /// `tls.protocols`, such as `TLSv1.3`. Empty for 1.2 and 1.3.
     pub protocols: Vec<String>,
     /// `tls.ciphers`, by their IANA names. Empty for all that are supported.

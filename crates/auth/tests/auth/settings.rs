@@ -36,3 +36,19 @@ fn direct_settings_win_over_tls_properties() {
     assert_eq!((config.tls.mode, config.tls.protocols.concat().as_str()), (TlsMode::Enforcing, "TLSv1.3"));
     assert!(!format!("{config:?} {:?}", config.public_settings()).contains("hunter2"));
 }
+
+#[test]
+fn a_certificate_enforces_tls_unless_a_mode_is_given() {
+    let fs = FaultFs::new().process();
+    let certificate = "tls.server.certPath=/a.pem\ntls.server.keyPath=/a.key\n";
+    write(&fs, "/tls.properties", certificate);
+    write(&fs, "/permissive.properties", "tls.server.mode=permissive");
+    let mode = |text: &str| {
+        SecurityConfig::parse(text, &mut Vec::new()).unwrap().resolve(&*fs, &mut Vec::new()).unwrap().tls.mode
+    };
+    assert_eq!(mode(""), TlsMode::Permissive);
+    assert_eq!(mode(certificate), TlsMode::Enforcing);
+    assert_eq!(mode("tls.config.file=/tls.properties"), TlsMode::Enforcing);
+    assert_eq!(mode(&format!("{certificate}tls.server.mode=permissive")), TlsMode::Permissive);
+    assert_eq!(mode(&format!("{certificate}tls.config.file=/permissive.properties")), TlsMode::Permissive);
+}

@@ -31,12 +31,12 @@ pub(super) fn server_config(config: &TlsConfig, files: &PemFiles) -> Result<Serv
     Ok(builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(Identity(files.identity()?))))
 }
 
-/// Like Apache's broker, it verifies the chain of a server's certificate but not the name in it.
+/// Unlike Apache's broker, it verifies the name in a certificate too. Otherwise any client of the same CA could pose as a server.
 pub(super) fn client_config(config: &TlsConfig, files: &PemFiles) -> Result<ClientConfig, SecurityError> {
     let provider = provider(config);
     let verifier = if config.verify_server.unwrap_or(config.client.authorities.is_some()) {
         let (roots, certificates) = files.authorities()?;
-        Verifier::new(roots, certificates, false, &provider).ok_or_else(|| {
+        Verifier::new(roots, certificates, !config.ignores_host_names, &provider).ok_or_else(|| {
             SecurityError::Settings("tls.client.authServer=true needs tls.client.trustCertPath".to_owned())
         })?
     } else {

@@ -39,7 +39,10 @@ fn explain_certificate(error: &CertificateError) -> String {
             "the trusted authority of that name has not signed it (see the option tls.ca)".to_owned()
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            format!("{error} (name the server with the option tls.servername)")
+            format!(
+                "{error} (add that host to its subjectAltName; or give a client the option tls.servername, and a server \
+                 tls.client.verifyHostName=false)"
+            )
         }
         CertificateError::Other(other) => match other.0.downcast_ref::<webpki::Error>() {
             Some(webpki::Error::CaUsedAsEndEntity) => {
