@@ -8,6 +8,7 @@ use rocketmq_codec::body::TopicConfig;
 use rocketmq_codec::excerpt;
 use rocketmq_store::{Keep, RetentionRules};
 
+use super::lite::expiration_minutes;
 use crate::names::{self, REPLAY_LOG_PREFIX};
 
 /// The attribute of a pull group's retry topic that lists the topics whose retention its retries inherit. Only the broker sets it.
@@ -44,6 +45,19 @@ fn rule_of(config: &TopicConfig) -> Option<Keep> {
         return Some(Keep::AtLeast(DEAD_LETTERS));
     }
     None
+}
+
+/// Whether a topic could lose a message sooner with the attributes `after`. Any limit can where there was none, because it
+/// no longer waits for the topic's groups.
+pub(crate) fn is_shortened(before: &TopicConfig, after: &TopicConfig, of_log: Duration) -> bool {
+    let lite_minutes = |config: &TopicConfig| Some(expiration_minutes(&config.attributes)).filter(|it| *it > 0);
+    if lite_minutes(after).is_some_and(|after| lite_minutes(before).is_none_or(|before| after < before)) {
+        return true;
+    }
+    match (rule_of(before), rule_of(after)) {
+        (Some(Keep::Exactly(before)), after) => after.map_or(of_log, |keep| keep.time(of_log)) < before,
+        (_, after) => matches!(after, Some(Keep::Exactly(_))),
+    }
 }
 
 /// The rules of all topics.

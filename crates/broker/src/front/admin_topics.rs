@@ -36,7 +36,7 @@ struct TopicConfigAndQueueMapping<'a> {
     mapping_detail: Option<TopicQueueMappingDetail>,
 }
 
-fn topic_config(request: &Command<'_>) -> Result<TopicConfig, Refusal> {
+pub(super) fn topic_config(request: &Command<'_>) -> Result<TopicConfig, Refusal> {
     let fields: CreateTopicRequestHeader<'_> = header(request)?;
 
     let text = fields.attributes.as_deref().unwrap_or_default();

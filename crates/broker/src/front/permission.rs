@@ -10,6 +10,7 @@ use rocketmq_broker_core::metrics::consume_stats::{groups_in_correction, topics_
 use rocketmq_broker_core::metrics::lite::parent_of;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_origins, visit_record, visit_topic};
+use rocketmq_broker_core::ops::admin::topics::would_shorten_retention;
 use rocketmq_broker_core::ops::schedules;
 use rocketmq_codec::body::{
     BatchAckMessageRequestBody, CheckClientRequestBody, HeartbeatData, LockBatchRequestBody,
@@ -17,11 +18,12 @@ use rocketmq_codec::body::{
 };
 use rocketmq_codec::header::SendMessageRequestHeaderV2;
 use rocketmq_codec::message::message_id::decode_offset_id;
+use rocketmq_codec::request_code::UPDATE_AND_CREATE_TOPIC_LIST;
 use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::{Handled, field, json_body};
 
 use super::admin_groups::{DeletedGroups, SubscriptionGroupList};
-use super::admin_topics::{CreateTopicListRequestBody, DeletedTopics};
+use super::admin_topics::{CreateTopicListRequestBody, DeletedTopics, topic_config};
 use super::lite::Subscriptions;
 use super::send::send_header;
 
@@ -178,6 +180,16 @@ pub(super) fn awaited_group(_: &Core, request: &Command<'_>, visit: Visit<'_>) -
 pub(super) fn topic_configs(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let body: CreateTopicListRequestBody = json_body(request)?;
     body.topic_config_list.iter().try_for_each(|config| visit_topic(core, &config.topic_name, visit))
+}
+
+/// The topics whose retention a request shortens, which drops their messages.
+pub(super) fn shortened_topics(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let changes = match request.code {
+        UPDATE_AND_CREATE_TOPIC_LIST => json_body::<CreateTopicListRequestBody>(request)?.topic_config_list,
+        _ => vec![topic_config(request)?],
+    };
+    let mut shortened = changes.iter().filter(|change| would_shorten_retention(core, change));
+    shortened.try_for_each(|change| visit_topic(core, &change.topic_name, visit))
 }
 
 pub(super) fn deleted_topics(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {

@@ -11,7 +11,7 @@ use super::context::Call;
 use super::permission::{
     Target, acked_topic, assignment, awaited_group, batch_acks, checked_filter, cloned_offsets, corrected_groups,
     deleted_groups, deleted_topics, group_config, group_configs, lite_subscriptions, locked_queues, named_topics,
-    request_mode, scheduled_topic, subscriptions, topic_configs, unnamed_parent,
+    request_mode, scheduled_topic, shortened_topics, subscriptions, topic_configs, unnamed_parent,
 };
 use super::serving_thread::{
     BACKLOGS, CHANGES, COPIES, Place, QUERIES, REPLICATION, USERS, by_position, by_size, lag_query, recall, reset,
@@ -149,6 +149,7 @@ const TOPIC: Target = Target::Topic("topic");
 const PARENT: Target = Target::Topic("parentTopic");
 const GROUP: Target = Target::Group("group");
 const CONSUMERS: Target = Target::Group("consumerGroup");
+const SHORTENED: Target = Target::With(DELETE, &Target::Each(shortened_topics));
 const SCHEDULE: Target = Target::Each(scheduled_topic);
 const AWAITED: Target = Target::With(SUB.or(GET), &Target::Each(awaited_group));
 const UNNAMED_PARENT: Target = Target::With(SUB.or(GET), &Target::Each(unnamed_parent));
@@ -274,11 +275,13 @@ fn row_of_code(code: i32) -> Option<Row> {
         QUERY_ASSIGNMENT => row(Control, SUB, &[Each(assignment)], query_assignment::query_assignment),
         LOCK_BATCH_MQ => row(Control, SUB, &[Each(locked_queues)], clients::lock_batch_mq).forwarded(),
         UNLOCK_BATCH_MQ => row(Control, SUB, &[Each(locked_queues)], clients::unlock_batch_mq).forwarded(),
-        UPDATE_AND_CREATE_TOPIC => row(Change, CREATE, &[TOPIC], admin_topics::update_and_create_topic),
+        UPDATE_AND_CREATE_TOPIC => row(Change, CREATE, &[TOPIC, SHORTENED], admin_topics::update_and_create_topic),
         UPDATE_AND_CREATE_TOPIC_LIST => {
-            row(Change, CREATE, &[Each(topic_configs)], admin_topics::update_and_create_topic_list)
+            row(Change, CREATE, &[Each(topic_configs), SHORTENED], admin_topics::update_and_create_topic_list)
         }
-        UPDATE_AND_CREATE_STATIC_TOPIC => row(Change, CREATE, &[TOPIC], admin_topics::update_and_create_static_topic),
+        UPDATE_AND_CREATE_STATIC_TOPIC => {
+            row(Change, CREATE, &[TOPIC, SHORTENED], admin_topics::update_and_create_static_topic)
+        }
         GET_ALL_TOPIC_CONFIG => row(Control, GET.or(LIST), &[Cluster], admin_topics::get_all_topic_config).on(QUERIES),
         GET_TOPIC_CONFIG => row(Control, GET, &[TOPIC], admin_topics::get_topic_config),
         GET_SYSTEM_TOPIC_LIST_FROM_BROKER => {

@@ -12,11 +12,10 @@ use super::refusal::invalid;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::start::MAX_STARTED_QUEUES;
-use crate::meta::attributes::MESSAGE_TYPE;
-use crate::meta::attributes::drop_those_in_effect;
+use crate::meta::attributes::{MESSAGE_TYPE, alter_topic_attributes, drop_those_in_effect};
 use crate::meta::deduplication::check_window;
 use crate::meta::journal::Key;
-use crate::meta::retention::RETENTION_MS;
+use crate::meta::retention::{RETENTION_MS, is_shortened};
 use crate::meta::routes::Published;
 use crate::meta::static_topics::{is_served, renumber};
 use crate::meta::topic::Topic;
@@ -62,6 +61,18 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
     let then = if is_changed { core.meta.routes.publish_before(then) } else { core.meta.after_routes(then) };
     topics.when_written(core.writer.confirming(then));
     Ok(())
+}
+
+/// Whether an [`update`] with this change would let an existing topic drop messages sooner.
+pub fn would_shorten_retention(core: &Core, change: &TopicConfig) -> bool {
+    let Some(topic) = core.meta.topics.select(&change.topic_name) else { return false };
+    let (before, mut changes) = (topic.config(), change.attributes.clone());
+    drop_those_in_effect(&mut changes, &before.attributes);
+    // The update refuses changes that are invalid.
+    alter_topic_attributes(Some(before.attributes.clone()), &changes).is_ok_and(|attributes| {
+        let of_log = core.meta.config().store.retention.file_reserved_time;
+        is_shortened(before, &TopicConfig { attributes, ..before.clone() }, of_log)
+    })
 }
 
 /// Gives the groups of a topic an offset in its new queues. Without one they would count as new there, and miss messages unreported.
