@@ -10,6 +10,8 @@ pub const MAX_TOPIC_TABLE_BYTES: usize = 15 * 1024 * 1024;
 pub const INTERNAL_TOPIC_RESERVE_BYTES: usize = 768 * 1024;
 /// Groups and subscriptions in one heartbeat.
 pub const MAX_SUBSCRIPTIONS: usize = 65_536;
+/// Bytes of a client id, which is copied for each of its groups.
+pub const MAX_CLIENT_ID_BYTES: usize = 512;
 /// Bytes in which a commit says which later messages are finished too.
 pub const MAX_FINISHED_BYTES: usize = 8 * 1024;
 /// Topics or groups that one request deletes. Each takes a pass over the tables.

@@ -11,7 +11,7 @@ use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{
     CheckTransactionStateRequestHeader, NotifyUnsubscribeLiteRequestHeader, ResetOffsetRequestHeader,
 };
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 
 use crate::quota::Account;
 
@@ -41,6 +41,11 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// Whether its user may still be a member of a group. A new password alone evicts nobody, so that rotating it causes no
     /// rebalance.
     fn may_stay_in(&self, group: &str) -> bool;
+
+    /// The user that the channel was created for; `None` without authentication.
+    fn user(&self) -> Option<&str> {
+        None
+    }
 
     /// The account of the user that the channel was created for, if quotas can apply to it.
     fn account(&self) -> Option<&Arc<Account>> {
@@ -90,6 +95,24 @@ pub struct ClientChannelInfo {
     pub version: i32,
     /// Wall time of its last heartbeat on the connection clock, in milliseconds.
     pub last_update_ms: i64,
+}
+
+/// Refuses a request on `channel` in the name of a group's member that another user has connected as `member`.
+pub(crate) fn refuse_id_of_another_user(
+    member: Option<&Arc<dyn ClientChannel>>,
+    channel: &dyn ClientChannel,
+    (group, client_id): (&str, &str),
+) -> Result<(), Refusal> {
+    // A client may change its credentials while it is connected.
+    if !member.is_some_and(|member| member.user() != channel.user() && member.id() != channel.id() && member.is_open())
+    {
+        return Ok(());
+    }
+    let (group, client_id) = (excerpt(group), excerpt(client_id));
+    let remark = format!(
+        "another user's member of group {group} has the client id {client_id}; give this client another instanceName"
+    );
+    Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark))
 }
 
 /// Fails if any of the clients is too old to support the request.

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::{Allocation, ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData};
-use rocketmq_codec::language_code;
+use rocketmq_codec::{Refusal, language_code};
 
 use super::agreement::Agreement;
-use super::channel::{ClientChannel, ClientChannelInfo};
+use super::channel::{ClientChannel, ClientChannelInfo, refuse_id_of_another_user};
 use super::filters::Filters;
 use super::member_lists::{Listed, MemberLists};
 use crate::deletion::Deletion;
@@ -343,6 +343,13 @@ pub struct ConsumerManager {
 }
 
 impl ConsumerManager {
+    /// Refuses a request in the name of a member that another user has connected.
+    pub(crate) fn check_id(&self, group: &str, client_id: &str, channel: &dyn ClientChannel) -> Result<(), Refusal> {
+        let groups = self.groups.read();
+        let member = groups.get(group).and_then(|info| info.channels.get(info.latest.get(client_id)?));
+        refuse_id_of_another_user(member.map(|member| &member.connection), channel, (group, client_id))
+    }
+
     /// Applies one group of a heartbeat (`#registerConsumer`; `without_sub` is `#registerConsumerWithoutSub`).
     pub(crate) fn register(&self, data: &ConsumerData, client: &ClientChannelInfo, without_sub: bool) -> Change {
         let mut groups = self.groups.write();

@@ -13,13 +13,44 @@ use super::channel::{ClientChannel, ClientChannelInfo};
 struct Producers {
     /// Group to connection id to client.
     groups: HashMap<String, HashMap<u64, ClientChannelInfo>>,
-    /// Client id to its newest connection.
-    clients: HashMap<String, Arc<dyn ClientChannel>>,
+    /// By client id.
+    clients: HashMap<String, Owner>,
+}
+
+/// Who gets the replies to a client id. A reply names no user, so the id belongs to the first that registers it.
+#[derive(Debug)]
+struct Owner {
+    user: Option<String>,
+    /// The newest connection. `None` while a client that has lost it may come back.
+    connection: Option<Arc<dyn ClientChannel>>,
+    last_update_ms: i64,
+}
+
+impl Owner {
+    fn of(client: &ClientChannelInfo) -> Self {
+        Self {
+            user: client.connection.user().map(str::to_owned),
+            connection: Some(Arc::clone(&client.connection)),
+            last_update_ms: client.last_update_ms,
+        }
+    }
+
+    fn is_on(&self, connection: &dyn ClientChannel) -> bool {
+        self.connection.as_ref().is_some_and(|own| own.id() == connection.id())
+    }
+
+    fn note_heartbeat(&mut self, client: &ClientChannelInfo, is_new_connection: bool) {
+        let is_same_user = self.user.as_deref() == client.connection.user();
+        if self.is_on(&*client.connection) || (is_same_user && (is_new_connection || self.connection.is_none())) {
+            *self = Self::of(client);
+        }
+    }
 }
 
 impl Producers {
-    /// Removes those of the `left` clients that are no longer in any group.
-    fn forget(&mut self, left: &[ClientChannelInfo]) {
+    /// Removes those of the `left` clients that are no longer in any group. A user keeps the id of one that `may_return`
+    /// until it expires.
+    fn forget(&mut self, left: &[ClientChannelInfo], may_return: bool) {
         let mut seen = HashSet::new();
         for ClientChannelInfo { client_id, connection, .. } in left {
             if !seen.insert((client_id, connection.id())) {
@@ -27,7 +58,13 @@ impl Producers {
             }
             let is_here = |known: &ClientChannelInfo| known.client_id == *client_id;
             let stays = self.groups.values().any(|channels| channels.get(&connection.id()).is_some_and(is_here));
-            if !stays && self.clients.get(client_id).is_some_and(|newest| newest.id() == connection.id()) {
+            let Some(owner) = self.clients.get_mut(client_id).filter(|owner| !stays && owner.is_on(&**connection))
+            else {
+                continue;
+            };
+            if may_return && owner.user.is_some() {
+                owner.connection = None;
+            } else {
                 self.clients.remove(client_id);
             }
         }
@@ -49,15 +86,16 @@ impl ProducerManager {
             Some(channels) => channels,
             None => groups.entry(group.to_owned()).or_default(),
         };
+        match clients.get_mut(&client.client_id) {
+            Some(owner) => owner.note_heartbeat(client, !channels.contains_key(&client.connection.id())),
+            None => drop(clients.insert(client.client_id.clone(), Owner::of(client))),
+        }
         match channels.get_mut(&client.connection.id()) {
             // The channel has the credentials of this heartbeat.
             Some(known) => {
                 (known.last_update_ms, known.connection) = (client.last_update_ms, Arc::clone(&client.connection))
             }
-            None => {
-                channels.insert(client.connection.id(), client.clone());
-                clients.insert(client.client_id.clone(), Arc::clone(&client.connection));
-            }
+            None => drop(channels.insert(client.connection.id(), client.clone())),
         }
     }
 
@@ -69,7 +107,7 @@ impl ProducerManager {
         if channels.is_empty() {
             producers.groups.remove(group);
         }
-        producers.forget(left.as_slice());
+        producers.forget(left.as_slice(), false);
     }
 
     /// Removes all producers registered on a connection.
@@ -80,7 +118,7 @@ impl ProducerManager {
             left.extend(channels.remove(&connection.id()));
             !channels.is_empty()
         });
-        producers.forget(&left);
+        producers.forget(&left, true);
     }
 
     /// Removes producers without a heartbeat since `oldest_ms` and returns their connections (`#scanNotActiveChannel`).
@@ -91,13 +129,13 @@ impl ProducerManager {
             left.extend(channels.extract_if(|_, client| client.last_update_ms < oldest_ms).map(|(_, client)| client));
             !channels.is_empty()
         });
-        producers.forget(&left);
+        producers.clients.retain(|_, owner| owner.last_update_ms >= oldest_ms);
         left.into_iter().map(|client| client.connection).collect()
     }
 
     /// The channel of a client that has a producer (`#findChannel`).
     pub fn find(&self, client_id: &str) -> Option<Arc<dyn ClientChannel>> {
-        self.producers.lock().clients.get(client_id).cloned()
+        self.producers.lock().clients.get(client_id)?.connection.clone()
     }
 
     /// The producers of a group that may get a transaction check, by connection id. Anyone can name a producer group,

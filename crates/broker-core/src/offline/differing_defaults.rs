@@ -23,7 +23,7 @@ const DIFFERING_DEFAULTS: &[DifferingDefault] = &[
         key: "bindAddress",
         is_felt_by: |_| true,
         effect: "this broker listens on 127.0.0.1 only",
-        remedy: "set bindAddress=0.0.0.0, or pass --host",
+        remedy: "set bindAddress=0.0.0.0, or pass --host. Without users, that needs --allow-unsecured",
     },
     DifferingDefault {
         key: "brokerIP1",

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
-use rocketmq_auth::{Actions, Holder, Resource};
+use rocketmq_auth::{Actions, Holder, Resource, User};
 use rocketmq_broker_core::clients::channel::{CONGESTED_BYTES, ClientChannel, Notification};
 use rocketmq_broker_core::quota::Account;
 use rocketmq_codec::body::MessageQueueKey;
@@ -92,6 +92,10 @@ impl ClientChannel for RemotingChannel {
 
     fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
         self.identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, self.peer().ip())?))
+    }
+
+    fn user(&self) -> Option<&str> {
+        self.identity.as_ref()?.user.as_deref().map(User::name)
     }
 
     fn account(&self) -> Option<&Arc<Account>> {

@@ -118,9 +118,11 @@ pub(super) fn check_client_config(Call { core, request, out, .. }: Call<'_>) -> 
     succeed_empty(request, out)
 }
 
-pub(super) fn lock_batch_mq(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn lock_batch_mq(mut call: Call<'_>) -> Handled {
+    let channel = call.channel();
+    let Call { core, connection, request, out, .. } = call;
     if request.ext.get("claim") == Some("true") {
-        let lock_ok_mq_set = ops::clients::locks::claim(core, &*RemotingChannel::of(connection), json_body(request)?);
+        let lock_ok_mq_set = ops::clients::locks::claim(core, &*channel, json_body(request)?)?;
         return succeed_with_json(request, out, &LockBatchResponseBody { lock_ok_mq_set });
     }
     let responder = Responder::of(connection, request);
@@ -131,16 +133,10 @@ pub(super) fn lock_batch_mq(Call { core, connection, request, out, .. }: Call<'_
         Err(refusal) => responder.refuse(&refusal),
     };
     let ends_on_close = request.ext.get("endsOnClose") == Some("true");
-    ops::clients::locks::lock(
-        core,
-        &*RemotingChannel::of(connection),
-        json_body(request)?,
-        ends_on_close,
-        Box::new(respond),
-    )
+    ops::clients::locks::lock(core, &*channel, json_body(request)?, ends_on_close, Box::new(respond))
 }
 
-pub(super) fn unlock_batch_mq(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    ops::clients::locks::unlock(core, &json_body(request)?)?;
-    succeed_empty(request, out)
+pub(super) fn unlock_batch_mq(mut call: Call<'_>) -> Handled {
+    ops::clients::locks::unlock(call.core, &*call.channel(), &json_body(call.request)?)?;
+    succeed_empty(call.request, call.out)
 }

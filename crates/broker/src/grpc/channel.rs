@@ -69,8 +69,12 @@ impl ClientChannel for GrpcChannel {
     }
 
     fn holder(&self) -> Holder {
-        let (user, address) = (self.caller.identity.as_ref().and_then(|it| it.user.as_deref()), self.peer().ip());
-        Holder { party: Party::of(user.map(|user| user.name()), address), address, connection: self.id() }
+        let address = self.peer().ip();
+        Holder { party: Party::of(self.user(), address), address, connection: self.id() }
+    }
+
+    fn user(&self) -> Option<&str> {
+        self.caller.identity.as_ref()?.user.as_deref().map(|user| user.name())
     }
 
     fn is_open(&self) -> bool {

@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request};
+use rocketmq_broker_core::limits::MAX_CLIENT_ID_BYTES;
 use rocketmq_broker_core::ops::admin::cluster::check_admitted;
 use rocketmq_codec::language_code;
 
@@ -21,8 +22,6 @@ use super::status::{Outcome, ensure};
 use super::{ack, lite, membership, receive, route, send, telemetry, transaction};
 use crate::cluster::master_location::Place;
 use crate::identity::Identity;
-
-const MAX_CLIENT_ID_BYTES: usize = 512;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {

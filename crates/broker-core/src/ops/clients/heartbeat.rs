@@ -21,14 +21,18 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
         limits::MAX_SUBSCRIPTIONS,
         "groups and subscriptions of one client",
     )?;
+    limits::check(client.client_id.len(), limits::MAX_CLIENT_ID_BYTES, "bytes of a client id")?;
     let fingerprint = heartbeat.heartbeat_fingerprint;
-    let (mut sub_changed, mut over_quota) = (false, Ok(()));
+    let (mut sub_changed, mut refused) = (false, Ok(()));
     for consumer in &heartbeat.consumer_data_set {
         let group = &*consumer.group_name;
         // The client's other groups must not expire because of this one.
-        if let Err(refusal) = using_groups(core, client.connection.account(), [group], || core.meta.groups.find(group))
-        {
-            over_quota = Err(refusal);
+        let admitted =
+            core.clients.consumers.check_id(group, &client.client_id, &*client.connection).and_then(|()| {
+                using_groups(core, client.connection.account(), [group], || core.meta.groups.find(group))
+            });
+        if let Err(refusal) = admitted {
+            refused = Err(refusal);
             continue;
         }
         sub_changed |= note_fingerprint(core, group, fingerprint).is_some_and(|known| known != fingerprint);
@@ -43,7 +47,7 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
         core.stats.broker.producer_registrations.add(1, core.stats.since(began_ms), 0);
     }
     // A heartbeat without a fingerprint always has everything.
-    over_quota.map(|()| fingerprint == 0 || sub_changed)
+    refused.map(|()| fingerprint == 0 || sub_changed)
 }
 
 /// Returns the group's former fingerprint. Only its deletion removes one, so a group that does not exist gets none.

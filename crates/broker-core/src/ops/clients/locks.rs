@@ -9,6 +9,7 @@ use rocketmq_codec::body::{LockBatchRequestBody, MessageQueue};
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::context::Core;
+use crate::limits;
 use crate::meta::locks::Holder;
 
 /// Gets the queues that a client holds, or why it got none.
@@ -24,6 +25,7 @@ pub fn lock(
     then: OnLocked,
 ) -> Result<(), Refusal> {
     refuse_on_former_master(core)?;
+    check_id(core, channel, &request)?;
     let LockBatchRequestBody { consumer_group: group, client_id, mut mq_set, .. } = request;
     core.clients.consumers.note_orderly(&group, channel);
     if let Some(Err(refusal)) = core.meta.is_master().then(|| core.writer.check_confirmable()) {
@@ -53,14 +55,19 @@ pub fn lock(
 
 /// Takes or renews the claims of an unordered member, and returns the queues that no other member is busy with.
 /// A replica that may become the master keeps them as copies and grants none, because it cannot tell who has a queue.
-pub fn claim(core: &Core, channel: &dyn ClientChannel, request: LockBatchRequestBody) -> Vec<MessageQueue> {
+pub fn claim(
+    core: &Core,
+    channel: &dyn ClientChannel,
+    request: LockBatchRequestBody,
+) -> Result<Vec<MessageQueue>, Refusal> {
+    check_id(core, channel, &request)?;
     let LockBatchRequestBody { consumer_group: group, client_id, mut mq_set, .. } = request;
     let renewer = Renewer::new(channel, &**core.connection_clock());
     if is_standing_by(core) {
         for queue in mq_set.iter().filter(|queue| core.groups.can_read(&group, &queue.topic, queue.queue_id)) {
             core.groups.claims.keep_copy(&group, queue, (&client_id, &renewer));
         }
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let now = core.connection_clock().running_time();
     mq_set.retain(|queue| {
@@ -70,15 +77,21 @@ pub fn claim(core: &Core, channel: &dyn ClientChannel, request: LockBatchRequest
         !core.meta.locks.is_held_by_another(&group, queue, &client_id)
             && core.groups.claims.claim(&group, queue, (&client_id, &renewer), now)
     });
-    mq_set
+    Ok(mq_set)
 }
 
 /// Releases the locks and claims that the client holds; those of others stay.
-pub fn unlock(core: &Core, request: &LockBatchRequestBody) -> Result<(), Refusal> {
+pub fn unlock(core: &Core, channel: &dyn ClientChannel, request: &LockBatchRequestBody) -> Result<(), Refusal> {
+    check_id(core, channel, request)?;
     core.groups.claims.release(&request.consumer_group, &request.mq_set, &request.client_id);
     refuse_on_former_master(core)?;
     core.meta.locks.unlock_batch(&request.consumer_group, &request.mq_set, &request.client_id);
     Ok(())
+}
+
+fn check_id(core: &Core, channel: &dyn ClientChannel, request: &LockBatchRequestBody) -> Result<(), Refusal> {
+    limits::check(request.client_id.len(), limits::MAX_CLIENT_ID_BYTES, "bytes of a client id")?;
+    core.clients.consumers.check_id(&request.consumer_group, &request.client_id, channel)
 }
 
 /// A client with an old route must not get a queue that the new master gives to another.

@@ -11,18 +11,17 @@ use rocketmq_codec::{Refusal, response_code};
 use serde::Deserialize;
 use smol_str::SmolStr;
 
-use crate::clients::channel::{ClientChannel, Notification};
+use crate::clients::channel::{ClientChannel, Notification, refuse_id_of_another_user};
 use crate::clients::renewer::Renewer;
 use crate::context::Core;
 use crate::group::ReadAccess;
 use crate::lanes::blocking::check_may_block;
+use crate::limits::MAX_CLIENT_ID_BYTES;
 use crate::lite::group::{Group, Member};
 use crate::lite::state::State;
 use crate::meta::lite::{LiteGroup, MemberId, new_group};
 use crate::pipeline::writer::Ticket;
 use crate::{limits, names};
-
-const MAX_CLIENT_ID_BYTES: usize = 512;
 
 /// What a member does with a set of names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -118,6 +117,16 @@ pub fn check_binding(config: &SubscriptionGroupConfig, parent: &str) -> Result<(
     }
 }
 
+/// Refuses a request in the name of a member that another user has connected.
+pub(super) fn check_id(
+    of_group: &Group,
+    (group, client): (&str, &str),
+    channel: &dyn ClientChannel,
+) -> Result<(), Refusal> {
+    let member = of_group.members.get(client).and_then(|member| member.channel.as_ref());
+    refuse_id_of_another_user(member, channel, (group, client))
+}
+
 /// The member, which has just shown that it is alive.
 pub(super) fn touch<'g>(
     core: &Core,
@@ -204,6 +213,7 @@ fn change(
     names: &[SmolStr],
 ) -> Result<Displaced, Refusal> {
     let Subscribing { parent, group, client, action, .. } = *request;
+    check_id(state.parent(parent).0.group(group), (group, client), &**request.channel)?;
     if action == Action::CompleteRemove {
         state.remove_member(MemberId { parent, group, client });
         return Ok(Displaced::new());

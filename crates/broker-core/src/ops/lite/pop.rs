@@ -8,7 +8,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 use smol_str::SmolStr;
 
-use super::members::{check_read, touch};
+use super::members::{check_id, check_read, touch};
 use super::wait_for_call;
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -192,6 +192,7 @@ impl LitePop {
             group.call_all(called);
             group.wildcard = is_wildcard.then(|| Wildcard { needs_pass: true, ..Wildcard::default() });
         }
+        check_id(group, (&self.request.group, &self.client), &*self.request.channel)?;
         let member = touch(core, group, &self.client, &self.request.channel)?;
         if self.has_names && !is_wildcard && member.names.is_empty() {
             let remark = format!("member {} of group {} has no lite topics here", self.client, self.request.group);
