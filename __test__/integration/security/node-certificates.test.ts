@@ -10,6 +10,7 @@ import { brokerConf } from '../../../ts/server/broker-conf.js'
 import { defaultClientCertificate } from '../../../ts/server/node-certificate.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { Site } from '../../support/servers/site.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 
@@ -55,4 +56,23 @@ it('a node keeps the client certificate that it was given, and presents none if 
   writeFileSync(file, brokerConf(own))
   for (const settings of [own, { 'tls.config.file': file }, { 'tls.server.need.client.auth': 'optional' }])
     assert.equal(defaultClientCertificate(brokerConf({ ...REQUIRING, ...settings })), '')
+})
+
+it('a running cluster gets TLS in three rounds, of which the first needs the mode permissive', async () => {
+  await using site = await (await Site.plan({ client: { tls: { rejectUnauthorized: false } } })).start()
+  const files = [...site.asCluster, '--tls-cert', cert, '--tls-key', key]
+  const [permissive, trusting] = [
+    ['--tls-mode', 'permissive'],
+    ['--name-server-ca', ca]
+  ]
+  await site.nodes[0]!.stop()
+  await site.nodes[0]!.spawn(files).failsWith(/--name-server-ca.*--tls-mode permissive/)
+  for (const round of [permissive, [...permissive, ...trusting], trusting]) {
+    for (const node of site.nodes) {
+      await node.stop()
+      await node.start([...files, ...round])
+      await site.ready()
+    }
+  }
+  for (const { output } of site.nodes) assert.match(output, /TLS enforcing/)
 })
