@@ -75,7 +75,7 @@ async function checkValues() {
   if (replicas !== REPLICAS)
     throw new Error(`replicas cannot change from ${replicas} to ${REPLICAS} in an upgrade: ${NODES_MANUAL}`)
   const isOfEarlierChart = set !== undefined && !set.metadata.annotations?.['rocketmq-native/allow-unsecured']
-  if (isOfEarlierChart && process.env.GENERATES_SECRETS) {
+  if (isOfEarlierChart && process.env.GENERATES_SECRETS === 'true') {
     throw new Error(
       `${NAME} has run without users or without TLS, and its clients would be locked out: upgrade with allowUnsecured: true to keep it as it is`
     )

@@ -65,7 +65,7 @@ spec:
             - { name: NAMESPACE, value: {{ quote .Release.Namespace }} }
             - { name: REPLICAS, value: {{ quote .Values.replicas }} }
             - { name: REPLICA_GROUPS, value: {{ quote .Values.replicaGroups }} }
-            - { name: GENERATES_SECRETS, value: {{ include "rocketmq.generatesSecrets" . | quote }} }
+            - { name: GENERATES_SECRETS, value: {{ include "rocketmq.generatesSecrets" . | default "false" | quote }} }
             - { name: WAIT_SECONDS, value: {{ quote $upgrade.waitSeconds }} }
             - { name: TOKEN_FILE, value: {{ $account }}/token }
             - { name: NODE_EXTRA_CA_CERTS, value: {{ $account }}/ca.crt }
