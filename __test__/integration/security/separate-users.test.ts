@@ -18,6 +18,12 @@ allowInFile(ACCESS_DENIED)
 const SEND_REPLY = 325
 const HOUR = 3_600_000
 
+const joining = (groupName: string) => ({ clientID: 'id', consumerDataSet: [{ groupName }] })
+const lite = (action: string) => ({
+  subscriptionSet: [{ action, clientId: 'id', group: 'l', topic: 'Chats', liteTopicSet: ['a'] }]
+})
+const modeOf = (...path: string[]) => statSync(join(...path)).mode & 0o777
+
 /** A connection that stays open, on which a user signs requests. */
 function connectAs(user: string, address: string) {
   const client = new RemotingClient({ credentials: new SessionCredentials(keyOf(user)) })
@@ -72,17 +78,13 @@ describe('a client id', () => {
     await using setup = await setUpSecured(['T'])
     await setup.admin.topics.create('Chats', { attributes: { 'message.type': 'LITE' } })
     for (const user of ['first', 'second']) await setup.addUser(user, 'Allow Sub Topic:*', 'Allow Sub Group:*')
-    const heartbeat = (groupName: string) => ({ clientID: 'id', consumerDataSet: [{ groupName }] })
     const mqSet = [{ topic: 'T', brokerName: setup.server.brokerName, queueId: 0 }]
     const locks = { clientId: 'id', consumerGroup: 'g', mqSet }
-    const lite = (action: string) => ({
-      subscriptionSet: [{ action, clientId: 'id', group: 'l', topic: 'Chats', liteTopicSet: ['a'] }]
-    })
     await using second = connectAs('second', setup.server.brokerAddress)
     {
       await using first = connectAs('first', setup.server.brokerAddress)
       for (const [code, body, attempt = body] of [
-        [RequestCode.HEART_BEAT, heartbeat('g')],
+        [RequestCode.HEART_BEAT, joining('g')],
         [RequestCode.LOCK_BATCH_MQ, locks],
         [RequestCode.UNLOCK_BATCH_MQ, locks],
         [RequestCode.LITE_SUBSCRIPTION_CTL, lite('PARTIAL_ADD'), lite('COMPLETE_REMOVE')]
@@ -93,9 +95,9 @@ describe('a client id', () => {
           /another user's member of group . has the client id id/
         )
       }
-      assert.equal((await second.ask(RequestCode.HEART_BEAT, heartbeat('other'))).code, 0)
+      assert.equal((await second.ask(RequestCode.HEART_BEAT, joining('other'))).code, 0)
     }
-    await until('the id is free', async () => (await second.ask(RequestCode.HEART_BEAT, heartbeat('g'))).code === 0)
+    await until('the id is free', async () => (await second.ask(RequestCode.HEART_BEAT, joining('g'))).code === 0)
   })
 })
 
@@ -130,7 +132,6 @@ it(
     using directory = new TemporaryDirectory()
     const [made, given] = [join(directory.path, 'made'), join(directory.path, 'given')]
     mkdirSync(given)
-    const modeOf = (...path: string[]) => statSync(join(...path)).mode & 0o777
     const formerMode = modeOf(given)
     for (const dataDir of [made, given]) {
       await using server = await startServer({ dataDir })

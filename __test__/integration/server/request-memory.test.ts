@@ -33,9 +33,10 @@ async function withinCap<T>({ pid }: Cli, request: () => Promise<T>): Promise<T>
   return response
 }
 
+const int = (value: number) => Buffer.from(value.toString(16).padStart(8, '0'), 'hex')
+const part = (text: string) => Buffer.concat([int(text.length), Buffer.from(text)])
+
 function compressedRegistration(topics: number): Buffer {
-  const int = (value: number) => Buffer.from(value.toString(16).padStart(8, '0'), 'hex')
-  const part = (text: string) => Buffer.concat([int(text.length), Buffer.from(text)])
   const lines = Array.from({ length: topics }, (_, at) => part(`${at} 1 1 6 MULTI_TAG`))
   return deflateSync(Buffer.concat([part('{}'), int(topics), ...lines, part('[]')]))
 }

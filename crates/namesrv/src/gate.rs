@@ -81,10 +81,11 @@ impl Gate {
         if let Err(denied) = self.authenticate(administrators, from, request) {
             self.audit
                 .record(AuditKind::Refusal, || AuditLine::denied(name, peer, &self.redact(administrators, &denied)));
-            return Err(Refusal::new(
-                response_code::NO_PERMISSION,
-                format!("the name server requires credentials for {name}: {denied}"),
-            ));
+            let mut remark = format!("the name server requires credentials for {name}: {denied}");
+            if request.code == request_code::REGISTER_BROKER {
+                remark.push_str("; give both the same ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY");
+            }
+            return Err(Refusal::new(response_code::NO_PERMISSION, remark));
         }
         from.raise_trust(Trust::Authenticated);
         if !is_routine(request) {

@@ -74,7 +74,7 @@ fn unprotected(core: &Core) -> Refusal {
     let lacking = checks(core).without(Checks::of(&config.security));
     let remark = format!(
         "the cluster of broker {} requires {}, but this node does not, so it serves nobody: start it with {}, or open \
-         the cluster on purpose with --allow-unsecured",
+         the cluster on purpose with --allow-unsecured and the settings that turn that off",
         config.broker_name,
         lacking.description(),
         lacking.flags()
