@@ -19,6 +19,7 @@ import { Cli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
+import { onLinux } from '../helpers/held-files.js'
 
 allowInFile(NOT_FOUND, ACCESS_DENIED)
 
@@ -87,21 +88,27 @@ describe('a secured server', () => {
     assert.doesNotMatch(log.join('\n'), /-secret/)
   })
 
-  it('registers only with a name server whose certificate names the host, unless it is told not to check', async () => {
+  it("verifies the host name in a name server's certificate beyond loopback, unless told not to", onLinux, async () => {
     await using nameServer = await NameServer.start({ port: 0, tls: SERVER_TLS })
     await using admin = new Admin({ namesrvAddr: nameServer.address, tls: { ca } })
     await admin.start()
-    const options = {
-      nameServers: [nameServer.address.replace('127.0.0.1', 'localhost')],
+    const dialing = (host: string) => ({
+      nameServers: [nameServer.address.replace('127.0.0.1', host)],
       tls: { ...SERVER_TLS, nameServerCa: ca }
-    }
+    })
     {
       let log = ''
-      await using _ = await startServer({ ...options, onEvent: line => (log += line) })
-      await until('the name is refused', () => /not valid for name "localhost".*verifyHostName/.test(log))
+      // Linux connects this address to loopback. The certificate names neither it nor localhost.
+      await using _ = await startServer({ ...dialing('0.0.0.0'), onEvent: line => (log += line) })
+      await until('the name is refused', () => /not valid for name "0.0.0.0".*verifyHostName/.test(log))
     }
-    await using _ = await startServer({ ...options, config: { 'tls.client.verifyHostName': false } })
-    await admin.topics.create('Orders')
+    for (const options of [
+      dialing('localhost'),
+      { ...dialing('0.0.0.0'), config: { 'tls.client.verifyHostName': false } }
+    ]) {
+      await using _ = await startServer(options)
+      await admin.topics.create('Orders')
+    }
   })
 
   it('registers with an external name server only with its credentials, and verifies its certificate', async () => {

@@ -14,7 +14,7 @@ use super::configure::client_config;
 use super::expiry::Expiries;
 use super::reload::Reloading;
 use super::suites::all_suites;
-use super::verifier::Verifier;
+use super::verifier::{Names, Verifier};
 
 /// How a client verifies a server's certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -173,7 +173,8 @@ fn config_of(options: TlsClientOptions<'_>) -> Result<ClientConfig, TlsError> {
         Verification::None => Verifier::believing(&provider),
         how => {
             let (store, authorities) = authorities(options.authorities, options.lenient)?;
-            let verifier = Verifier::new(store, authorities, how == Verification::Full, &provider);
+            let names = if how == Verification::Full { Names::All } else { Names::None };
+            let verifier = Verifier::new(store, authorities, names, &provider);
             verifier.ok_or(TlsError::NoAuthority)?
         }
     };

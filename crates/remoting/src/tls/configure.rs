@@ -12,7 +12,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme, Support
 use super::pem_files::PemFiles;
 use super::self_signed::process_identity;
 use super::suites::all_suites;
-use super::verifier::Verifier;
+use super::verifier::{Names, Verifier};
 
 pub(super) fn server_config(config: &TlsConfig, files: &PemFiles) -> Result<ServerConfig, SecurityError> {
     let provider = provider(config);
@@ -36,7 +36,8 @@ pub(super) fn client_config(config: &TlsConfig, files: &PemFiles) -> Result<Clie
     let provider = provider(config);
     let verifier = if config.verify_server.unwrap_or(config.client.authorities.is_some()) {
         let (roots, certificates) = files.authorities()?;
-        Verifier::new(roots, certificates, !config.ignores_host_names, &provider).ok_or_else(|| {
+        let names = if config.ignores_host_names { Names::None } else { Names::BeyondLoopback };
+        Verifier::new(roots, certificates, names, &provider).ok_or_else(|| {
             SecurityError::Settings("tls.client.authServer=true needs tls.client.trustCertPath".to_owned())
         })?
     } else {

@@ -1,5 +1,6 @@
 //! Verification of server certificates.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
@@ -22,7 +23,27 @@ pub(super) struct Verifier {
 struct Rules {
     web: Arc<WebPkiServerVerifier>,
     authorities: Vec<CertificateDer<'static>>,
-    check_name: bool,
+    names: Names,
+}
+
+/// Which hosts have to be named in their certificates.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Names {
+    All,
+    /// Certificates rarely name the loopback address, at which no other machine can respond.
+    BeyondLoopback,
+    None,
+}
+
+impl Names {
+    fn include(self, host: &ServerName<'_>) -> bool {
+        match (self, host) {
+            (Self::None, _) => false,
+            (Self::BeyondLoopback, ServerName::IpAddress(ip)) => !IpAddr::from(*ip).to_canonical().is_loopback(),
+            (Self::BeyondLoopback, ServerName::DnsName(name)) => name.as_ref() != "localhost",
+            _ => true,
+        }
+    }
 }
 
 impl Verifier {
@@ -30,12 +51,12 @@ impl Verifier {
     pub(super) fn new(
         store: RootCertStore,
         authorities: Vec<CertificateDer<'static>>,
-        check_name: bool,
+        names: Names,
         provider: &Arc<CryptoProvider>,
     ) -> Option<Self> {
         let web = WebPkiServerVerifier::builder_with_provider(Arc::new(store), Arc::clone(provider)).build().ok()?;
         let schemes = web.supported_verify_schemes();
-        Some(Self { rules: Some(Rules { web, authorities, check_name }), schemes })
+        Some(Self { rules: Some(Rules { web, authorities, names }), schemes })
     }
 
     /// Accepts every certificate.
@@ -59,7 +80,7 @@ impl ServerCertVerifier for Verifier {
                 let known = || rules.authorities.iter().any(|authority| authority == end_entity);
                 // This error comes after the validity period check and before the name check.
                 if is_authority(&error) && known() {
-                    if rules.check_name {
+                    if rules.names.include(server_name) {
                         verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
                     }
                     return Ok(ServerCertVerified::assertion());
@@ -67,7 +88,7 @@ impl ServerCertVerifier for Verifier {
                 match error {
                     // The last of all checks.
                     CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
-                        if !rules.check_name =>
+                        if !rules.names.include(server_name) =>
                     {
                         Ok(ServerCertVerified::assertion())
                     }
