@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
 use rocketmq_auth::Party;
-use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, MASTER_ID, TopicList, TopicRouteData};
+use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, MASTER_ID, STORE_SCHEME, TopicList, TopicRouteData};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
     GetTopicsByClusterRequestHeader, QueryDataVersionRequestHeader, QueryDataVersionResponseHeader,
@@ -254,6 +254,13 @@ impl NameServerService {
         }
         if side == Side::Outside {
             self.tables.read().translate_route(&mut route)?;
+        }
+        // Only our client uses the id of a broker's data, and Apache's tools would print it as a filter server.
+        if request.language != language_code::NODE_JS {
+            route.filter_server_table.retain(|_, entries| {
+                entries.retain(|entry| !entry.starts_with(STORE_SCHEME));
+                !entries.is_empty()
+            });
         }
         if self.stored.settings().order_message_enable {
             route.order_topic_conf = self.stored.get(ORDER_TOPIC_CONFIG, &header.topic);
