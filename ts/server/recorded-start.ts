@@ -1,14 +1,19 @@
 /** What the record of a data directory says to a start, and what a start adds to it. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { OWN_LOG } from '../data-directory/files.js'
 import { type StorePaths, hasLogFiles, isSameDirectory } from '../data-directory/locate.js'
 import { claimLog } from '../data-directory/log.js'
 import { lastBrokerName, readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
+import type { SecuritySettings } from '../data-directory/security.js'
 import { ConfigError, toError } from '../errors.js'
-import { readBrokerConf, readSecurity } from '../native.js'
+import { readBrokerConf, readSecurity, readSetting } from '../native.js'
 import { type Inheritance, inheritSecurity } from './inherited-security.js'
 import { checkLastStart, roleOf } from './replica-start.js'
+import { securityOf } from './security-settings.js'
 import { checkBrokerClosed } from './unsecured.js'
+
+const TLS_MODE = 'tls.server.mode'
 
 /**
  * Runs before anything listens or writes.
@@ -21,9 +26,26 @@ export function checkStart(store: StorePaths, conf: string): Inheritance {
   if (record?.madeBy === 'restore' && record.security === undefined) checkRestoredLog(store)
   const inheritance = inheritSecurity(store.root, conf)
   checkLastStart(store.root, inheritance.defaults + conf)
+  checkPlainClientsStay(store.root, record?.security, inheritance.defaults + conf)
   // Last, because its advice would open a node that has only lost its flags.
   checkBrokerClosed(inheritance.defaults + conf)
   return inheritance
+}
+
+/** A certificate enforces TLS by default. A server that has had one without doing so may still have plain clients. */
+function checkPlainClientsStay(root: string, before: SecuritySettings | undefined, conf: string): void {
+  if (before === undefined || !('tls.server.certPath' in before) || TLS_MODE in before) return
+  if (!(TLS_MODE in securityOf(conf)) || namesTlsMode(conf)) return
+  throw new ConfigError(
+    `the broker in ${root} has accepted plain connections so far, and its certificate would now shut them out: pass ` +
+      '--tls-mode permissive (the option tls.mode) to keep them, or --tls-mode enforcing'
+  )
+}
+
+function namesTlsMode(conf: string): boolean {
+  if (readSetting(conf, TLS_MODE) !== null) return true
+  const file = readSetting(conf, 'tls.config.file')
+  return Boolean(file) && readSetting(readFileSync(file!, 'utf8'), TLS_MODE) !== null
 }
 
 /**

@@ -67,7 +67,11 @@ it('a running cluster gets TLS in three rounds, of which the first needs the mod
   ]
   await site.nodes[0]!.stop()
   await site.nodes[0]!.spawn(files).failsWith(/--name-server-ca.*--tls-mode permissive/)
-  for (const round of [permissive, [...permissive, ...trusting], trusting]) {
+  for (const round of [permissive, [...permissive, ...trusting], [...trusting, '--tls-mode', 'enforcing']]) {
+    if (round.includes('enforcing')) {
+      await site.nodes[0]!.stop()
+      await site.nodes[0]!.spawn([...files, ...trusting]).failsWith(/plain connections so far.*--tls-mode permissive/)
+    }
     for (const node of site.nodes) {
       await node.stop()
       await node.start([...files, ...round])
