@@ -270,6 +270,7 @@ describe('mqadmin prints the same of our servers', () => {
         .map(key => `${key}=${native!.get(key)}, not ${apache!.get(key)}`)
         .toSorted(),
       [
+        'flushDiskType=SYNC_FLUSH, not ASYNC_FLUSH',
         'haTransferBatchSize=524288, not 32768',
         'slaveReadEnable=true, not false',
         'timerMaxDelaySec=31536000, not 259200',
