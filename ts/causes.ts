@@ -125,7 +125,13 @@ export function isDenialAsSystemError(responseCode: number, remark = ''): boolea
 /** Why access was refused. */
 export type Denial =
   | { readonly cause: 'unsigned' | 'wrongSignature' | 'unknownUser' | 'disabledUser' | 'noPermission' }
-  | { readonly cause: 'resource'; readonly kind: string; readonly name: string }
+  | {
+      readonly cause: 'resource'
+      readonly kind: string
+      readonly name: string
+      /** Any of these would be enough. Apache's broker names none. */
+      readonly actions: readonly string[]
+    }
 
 /**
  * The cause of a response with code NO_PERMISSION (16), by the remarks of Apache's broker: those of ACL 2.0
@@ -139,7 +145,10 @@ export function denialOf(remark: string): Denial | undefined {
   if (/^User:.* not found\.|no acl config for/i.test(remark)) return { cause: 'unknownUser' }
   if (/^User:.* is disabled\./.test(remark)) return { cause: 'disabledUser' }
   const denied = /has no permission to access (Topic|Group|Cluster)?(\S*) from/.exec(remark)
-  if (denied !== null) return { cause: 'resource', kind: denied[1] ?? '', name: denied[2]! }
+  if (denied !== null) {
+    const actions = /, (?:no policy allows|a policy denies) (\w+(?: or \w+)*)/.exec(remark)?.[1]?.split(' or ') ?? []
+    return { cause: 'resource', kind: denied[1] ?? '', name: denied[2]!, actions }
+  }
   return /no default permission|no permission/i.test(remark) ? { cause: 'noPermission' } : undefined
 }
 

@@ -78,11 +78,17 @@ export function permissionAdvice(
   if (denial?.cause === 'disabledUser') return `${signedAs}: enable the user with mqadmin updateUser -s enable`
   if (requestCode === RequestCode.READ_BACKUP) return `${signedAs}: a backup needs a super user`
   if (denial?.cause === 'resource') {
-    const { kind, name } = denial
-    const action = kind === 'Topic' || kind === 'Group' ? `action ${actionOf(requestCode, kind)}` : 'access'
-    return `${signedAs}: grant it ${action} on ${kind}${name}, with rocketmq-native acl grant or mqadmin createAcl`
+    const { kind, name, actions } = denial
+    return `${signedAs}: grant it ${toGrant(requestCode, kind, actions)} on ${kind}${name}, with rocketmq-native acl grant or mqadmin createAcl`
   }
   return denial === undefined ? undefined : signedAs
+}
+
+/** What the broker has `named` counts, because a request may need more than its code shows. */
+function toGrant(requestCode: number, kind: string, named: readonly string[]): string {
+  const usual = kind === 'Topic' || kind === 'Group' ? actionOf(requestCode, kind) : undefined
+  if (usual !== undefined && (named.length === 0 || named.includes(usual))) return `action ${usual}`
+  return named.length === 0 ? 'access' : `action ${named.join(' or ')}`
 }
 
 function actionOf(requestCode: number, kind: 'Topic' | 'Group'): string {

@@ -30,3 +30,14 @@ it('advice names the action that the refused request needs', () => {
     assert.match(permissionAdvice(DENIED, 'alice', code)!, new RegExp(`action ${action} on Topic:Orders`))
   }
 })
+
+function advice(resource: string, reason: string, code: number): string {
+  return permissionAdvice(`User:alice has no permission to access ${resource} from 10.0.0.7, ${reason}`, 'alice', code)!
+}
+
+it('advice names the action that the broker has named', () => {
+  assert.match(advice('Topic:Orders', 'no policy allows Delete', 17), /action Delete on Topic:Orders/)
+  assert.match(advice('Topic:Orders', 'a policy denies Delete', 17), /action Delete on Topic:Orders/)
+  assert.match(advice('Topic:Orders', 'no policy allows Sub or Get', 29), /action Get on Topic:Orders/)
+  assert.match(advice('Cluster:main', 'no policy allows Update', 25), /action Update on Cluster:main/)
+})
