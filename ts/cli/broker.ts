@@ -272,7 +272,7 @@ async function serveConsole(
   const allowUnsecured = server.security.requiresCredentials ? undefined : options.allowUnsecured
   return startConsole(
     terminal,
-    [server.nameServerAddress],
+    server.nameServerAddress.split(';'),
     { ...options, allowUnsecured },
     consoleConnection(terminal, server, options, secure),
     maxConnections

@@ -56,13 +56,16 @@ describe('the commands for a cluster', { skip }, () => {
       assert.match(confused.output, /has other secrets than this node/)
       const { output } = await machines.serve(
         'mq3',
-        `exec ${start.replace('--secrets rocketmq-secrets', '')} --gateway-port 0`
+        `exec ${start.replace('--secrets rocketmq-secrets', '')} --gateway-port 0 --console-port 0`
       )
       await ready('mq3')
-      // Its gateway trusts the certificate too.
+      // Its gateway and its console reach the cluster, and trust the certificate too.
       const login = (await machines.run('mq3', `${AS_ADMIN}echo admin:$ROCKETMQ_SECRET_KEY`)).trim()
-      const request = { method: 'POST', body: 'x', headers: { authorization: `Basic ${btoa(login)}` } }
-      assert.equal((await fetch(`${/http:\S+/.exec(output)![0]}/v1/topics/Orders/messages`, request)).status, 201)
+      const headers = { authorization: `Basic ${btoa(login)}` }
+      const [page, gateway] = output.match(/http:\S+/g)!
+      const request = { method: 'POST', body: 'x', headers }
+      assert.equal((await fetch(`${gateway}/v1/topics/Orders/messages`, request)).status, 201)
+      assert.match(await (await fetch(`${page}/api/topics`, { headers })).text(), /"Orders"/)
     })
 
     await t.test('a standby copies it', async () => {
