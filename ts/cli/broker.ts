@@ -153,6 +153,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
   terminal.ignoreOutputErrors()
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
+  const { allowsUnsecured } = await import('../server/unsecured.js')
   // An upgrade may have replaced the files by the time of the stop.
   const { SecureSetup } = await import('./broker-secure.js')
   const { DEFAULT_DATA_DIR } = await import('../data-directory/locate.js')
@@ -160,6 +161,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
   const defaults = DEFAULT_PORT + (options.data === undefined ? `storePathRootDir=${DEFAULT_DATA_DIR}\n` : '')
   const log = await ServerLog.start(terminal, options)
   const recovery = new RecoveryDisplay(terminal.stderr)
+  const configText = defaults + (options.config === undefined ? '' : await readConf(terminal, options.config))
   const given: ServerOptions = {
     ...securityOptions(terminal, options),
     host: options.host,
@@ -177,7 +179,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     standby: options.standby,
     config: { brokerName: options.brokerName },
     replicaGroups: options.replicaGroups,
-    configText: defaults + (options.config === undefined ? '' : await readConf(terminal, options.config)),
+    configText,
     onRecovery: recovery.update
   }
   const secure = await SecureSetup.open(given, options)
@@ -186,12 +188,13 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     server.hasNameServer && options.peers === undefined
       ? forClients(server, options.advertise)
       : server.nameServerAddress
+  const httpOptions: Options = allowsUnsecured(configText) ? { ...options, allowUnsecured: true } : options
   let gateway: ServedGateway | undefined
   let page: ServedConsole | undefined
   try {
     await secure?.writeClientScripts(nameServer)
-    gateway = await serveGateway(terminal, server, options, secure, log)
-    page = await serveConsole(terminal, server, options, secure)
+    gateway = await serveGateway(terminal, server, httpOptions, secure, log)
+    page = await serveConsole(terminal, server, httpOptions, secure)
   } catch (error) {
     await gateway?.shutdown()
     await server.shutdown()

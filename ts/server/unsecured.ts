@@ -16,6 +16,11 @@ function isOn(conf: string, key: string): boolean {
   return readSetting(conf, key)?.toLowerCase() === 'true'
 }
 
+/** Whether the settings `conf` have `allowUnsecured`. */
+export function allowsUnsecured(conf: string): boolean {
+  return isOn(conf, 'allowUnsecured')
+}
+
 /** @throws ConfigError if anybody on the network could use a broker with the settings `conf` */
 export function checkBrokerClosed(conf: string): void {
   checkClosed({

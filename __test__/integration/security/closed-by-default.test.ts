@@ -68,6 +68,19 @@ describe('allowUnsecured beyond loopback', () => {
     return mayWeaken(directory.path, OPEN + conf)
   }
 
+  for (const part of ['gateway', 'console']) {
+    it(`in broker.conf also opens the broker's ${part}`, async () => {
+      using directory = new TemporaryDirectory()
+      const conf = join(directory.path, 'broker.conf')
+      const flags = ['--port', '0', '--name-server-port', '0', '--data', join(directory.path, 'data'), '-c', conf]
+      const start = () => cli('broker', ...flags, `--${part}-host`, host)
+      writeFileSync(conf, 'allowUnsecured=false\n')
+      await start().failsWith(new RegExp(`the ${part} would listen`))
+      writeFileSync(conf, 'allowUnsecured=true\n')
+      await start().failsWith(/cannot listen/)
+    })
+  }
+
   it('does not let a node that was open forget its TLS', async () => {
     using directory = new TemporaryDirectory()
     await updateRecord(directory.path, { role: 'replica', security: TLS })
