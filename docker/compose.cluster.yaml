@@ -2,7 +2,7 @@
 #
 #   docker compose -f docker/compose.cluster.yaml up --build --wait
 #   docker compose -f docker/compose.cluster.yaml logs mq1                                # how to connect
-#   docker compose -f docker/compose.cluster.yaml exec mq1 cat /data/security/client.env  # the password of `admin`
+#   docker compose -f docker/compose.cluster.yaml exec mq1 cat /data/security/client.env  # the administrator and its password
 #
 # To upgrade, repeat this for each node; it returns when the next may follow:
 #

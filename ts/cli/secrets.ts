@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { directoryPath, hosts } from './arguments.js'
@@ -34,7 +35,9 @@ async function run(terminal: Terminal, peers: readonly string[], out: string): P
   if (isNew && existsSync(directory) && readdirSync(directory).length > 0)
     throw new Error(`${out} has other files: name a new directory with --out`)
   if (isNew) {
-    const secrets = { admin: files.randomCredentials('admin'), nameServer: files.randomCredentials('nodes') }
+    // The cluster may have users already. One that exists keeps its password, and a deleted one stays deleted.
+    const name = `admin-${randomBytes(4).toString('hex')}`
+    const secrets = { admin: files.randomCredentials(name), nameServer: files.randomCredentials('nodes') }
     const names = addresses.map(parsePeer).map(({ host }) => host)
     await files.createDirectory(directory, files.generateFiles(secrets, names))
   }

@@ -60,7 +60,7 @@ describe('the commands for a cluster', { skip }, () => {
       )
       await ready('mq3')
       // Its gateway and its console reach the cluster, and trust the certificate too.
-      const login = (await machines.run('mq3', `${AS_ADMIN}echo admin:$ROCKETMQ_SECRET_KEY`)).trim()
+      const login = (await machines.run('mq3', `${AS_ADMIN}echo $ROCKETMQ_ACCESS_KEY:$ROCKETMQ_SECRET_KEY`)).trim()
       const headers = { authorization: `Basic ${btoa(login)}` }
       const [page, gateway] = output.match(/http:\S+/g)!
       const request = { method: 'POST', body: 'x', headers }
@@ -91,6 +91,20 @@ describe('the commands for a cluster', { skip }, () => {
       await machines.run('mq1', AS_ADMIN + lines[1])
       await ready('mq7')
     })
+  })
+
+  it('give a cluster that has users an administrator who can log in', async () => {
+    await using machines = new ShellMachines()
+    await machines.add(NODES)
+    const [create, start, check] = blocksOf('cluster.md') as [string, string, string]
+    for (let round = 0; round < 2; round++) {
+      await machines.run('mq1', `rm -rf rocketmq-secrets */security\n${create}`)
+      const nodes = await Promise.all(NODES.map(name => machines.serve(name, `exec ${start}`)))
+      await machines.run('mq1', check)
+      const users = await machines.run('mq1', `${AS_ADMIN}rocketmq-native users ls`)
+      assert.equal(users.match(/^admin-/gm)?.length, round + 1, users)
+      await Promise.all(nodes.map(node => node.stop()))
+    }
   })
 
   it('do not let each node make up its own secrets, and never replace any', async () => {
