@@ -107,6 +107,27 @@ describe('the commands for a cluster', { skip }, () => {
     }
   })
 
+  it('renew its certificate one node at a time', async () => {
+    await using machines = new ShellMachines()
+    await machines.add(NODES)
+    const [create, start, check] = blocksOf('cluster.md') as [string, string, string]
+    await machines.run('mq1', create)
+    const nodes = await Promise.all(NODES.map(name => machines.serve(name, `exec ${start}`)))
+    await machines.run('mq1', check)
+    const before = readFileSync(machines.path('mq1/security/server.pem'), 'utf8')
+    const section = /^### Renew the certificate of.*?^### /ms.exec(read('docs/operate/security.md'))![0]
+    for (const [, step] of section.matchAll(/```sh\n(.*?)```/gs)) {
+      await machines.run('mq1', step!)
+      for (const [index, name] of NODES.entries()) {
+        await nodes[index]!.stop()
+        nodes[index] = await machines.serve(name, `exec ${start}`)
+        await machines.run(name, `. rocketmq-secrets/client.env\nrocketmq-native ready ${name}:10911 --wait 1m`)
+      }
+    }
+    assert.ok(!readFileSync(machines.path('mq1/security/server.pem'), 'utf8').includes(before))
+    await machines.run('mq1', AS_ADMIN + SEND)
+  })
+
   it('do not let each node make up its own secrets, and never replace any', async () => {
     await using machines = new ShellMachines()
     await machines.add(NODES)
