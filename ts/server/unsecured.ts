@@ -7,8 +7,12 @@ import { readBrokerConf, readSetting } from '../native.js'
 import { securityOf } from './security-settings.js'
 
 const FOR_SINGLE_BROKER = 'pass --secure (in a program, the option auth)'
-const FOR_NODE =
-  'run `rocketmq-native secrets` once and give every node --secrets, which is --secure for a cluster (in a program, the option auth)'
+const WITH_AUTH = 'pass --auth with an administrator in ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY'
+const FOR_EXTERNAL_NAME_SERVER = `${WITH_AUTH} (in a program, the option auth)`
+const FOR_REPLICA =
+  'with --peers or --join, run `rocketmq-native secrets` once and give every node --secrets, which is --secure for a ' +
+  `cluster; without them, ${WITH_AUTH}, and give all replicas the same innerClientAuthenticationCredentials (in a ` +
+  'program, the option auth)'
 const FOR_NAME_SERVER =
   'set ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY for it and its brokers (`broker --secure` does that for its own)'
 
@@ -28,8 +32,14 @@ export function checkBrokerClosed(conf: string): void {
     host: readBrokerConf(conf).bindAddress,
     hasUsers: 'authenticationEnabled' in securityOf(conf),
     allowUnsecured: isOn(conf, 'allowUnsecured'),
-    remedy: isOn(conf, 'enableControllerMode') ? FOR_NODE : FOR_SINGLE_BROKER
+    remedy: remedyFor(conf)
   })
+}
+
+/** Name servers of others have neither the certificate nor the credentials that `--secure` and `--secrets` bring. */
+function remedyFor(conf: string): string {
+  if (isOn(conf, 'enableControllerMode')) return FOR_REPLICA
+  return readBrokerConf(conf).namesrvAddrs.length > 0 ? FOR_EXTERNAL_NAME_SERVER : FOR_SINGLE_BROKER
 }
 
 /**

@@ -29,7 +29,6 @@ describe('a start beyond loopback without users', () => {
       { host },
       { configText: `bindAddress=${host}` },
       { config: { bindAddress: host }, tls: { mode: 'enforcing' } },
-      { host, nameServers: ['127.0.0.1:1'], nameServerCredentials: keyOf('nodes') },
       { host, peers, nameServerPort: 1 },
       { host, join: ['127.0.0.1:1'], standby: true },
       { host, join: ['127.0.0.1:1'], peers, port: 1, config: { brokerName: 'set2-a' } }
@@ -41,6 +40,13 @@ describe('a start beyond loopback without users', () => {
     for (const command of ['broker', 'namesrv'])
       await cli(command, '--host', host, '--data', dataDir).failsWith(REFUSAL)
     assert.ok(!existsSync(dataDir))
+  })
+
+  it('names a remedy that works with external name servers', async () => {
+    const options = { host, nameServers: ['127.0.0.1:1'], nameServerCredentials: keyOf('nodes') }
+    await assert.rejects(startServer(options), /could use it; pass --auth with an administrator.*--allow-unsecured/)
+    const config = { enableControllerMode: true, controllerAddr: '127.0.0.1:1' }
+    await assert.rejects(startServer({ ...options, config }), /with --peers or --join, .*without them, pass --auth/)
   })
 
   it('is refused for a node whose broker has users, but whose name server and controller have none', async () => {
