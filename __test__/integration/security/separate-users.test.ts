@@ -78,7 +78,7 @@ describe('a client id', () => {
     await using setup = await setUpSecured(['T'])
     await setup.admin.topics.create('Chats', { attributes: { 'message.type': 'LITE' } })
     for (const user of ['first', 'second']) await setup.addUser(user, 'Allow Sub Topic:*', 'Allow Sub Group:*')
-    const mqSet = [{ topic: 'T', brokerName: setup.server.brokerName, queueId: 0 }]
+    const mqSet = [{ topic: 'T', brokerName: setup.server.brokers[0]!.brokerName, queueId: 0 }]
     const locks = { clientId: 'id', consumerGroup: 'g', mqSet }
     await using second = connectAs('second', setup.server.brokerAddress)
     {
