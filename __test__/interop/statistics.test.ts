@@ -183,6 +183,7 @@ describe('of the same work', () => {
       'packageVersion',
       'protocolLevel',
       'removedMessages',
+      'removesUnread',
       'repairedPlaces',
       'sendObstacle',
       'sendObstacleDescription',
