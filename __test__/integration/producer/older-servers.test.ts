@@ -106,6 +106,17 @@ describe('a producer', () => {
     assert.equal((await producer.sendBatch([MESSAGE, MESSAGE])).length, 2)
   })
 
+  it('repeats a send that a former master has refused late', async () => {
+    await using cluster = await FakeCluster.start('a')
+    const refusal = { code: 14, remark: 'this replica of broker a is not its master now' }
+    cluster.onSend = ({ request, socket }, count) => {
+      if (count > 1) socket.write(stored(request))
+      else setTimeout(() => socket.write(reply(request, refusal)), 2_500)
+    }
+    await using producer = await producerOf(cluster, { sendMsgTimeout: 6_000 })
+    assert.equal((await producer.send(MESSAGE)).sendStatus, 'SEND_OK')
+  })
+
   it('starts no repeat of a refused send that its timeout would cut off', async () => {
     await using cluster = await FakeCluster.start('a')
     // The second refusal comes after about 2.2 s, and a third would come too late.

@@ -514,6 +514,8 @@ export class Send implements QueuedSend, TurnHolder, AbortListener {
   get #wouldBeCutOff(): boolean {
     const attempts = this.#attempts!
     if (this.isBulk || attempts.mayBeStored || attempts.last.outcome !== 'refused') return false
+    // The time that a former master took says nothing about the next one.
+    if (hasCause(attempts.last.error, 'notMaster')) return false
     return (
       attempts.hasTried(this.#destination.brokerName) && !leavesTimeToRepeat(this.#deadline.leftMs, this.#lastAttemptMs)
     )
