@@ -1,5 +1,4 @@
 /** Writing files so that they outlive a power failure. */
-import { existsSync } from 'node:fs'
 import { mkdir, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { renameFile } from './rename.js'
@@ -11,19 +10,11 @@ export async function syncDirectory(path: string): Promise<void> {
   await directory.sync()
 }
 
-/**
- * Durably creates a directory for its owner only. One that exists keeps its mode. Missing parents get the usual mode,
- * because other accounts may need them too.
- */
+/** Durably creates a directory and its parents, for their owner only. */
 export async function makePrivateDirectory(path: string): Promise<void> {
-  const directory = resolve(path)
-  const parent = dirname(directory)
-  // Windows refuses to create the root of a drive, even with `recursive`.
-  const firstParent = existsSync(parent) ? undefined : await mkdir(parent, { recursive: true })
-  const own = await mkdir(directory, { recursive: true, mode: 0o700 })
-  const first = firstParent ?? own
+  const first = await mkdir(resolve(path), { recursive: true, mode: 0o700 })
   if (first === undefined) return
-  for (let made = directory; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made))
+  for (let made = resolve(path); made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made))
 }
 
 /** Durably writes or extends a file that only its owner can read. A crash can leave a part of it. */

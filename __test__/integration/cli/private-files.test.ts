@@ -32,12 +32,12 @@ describe('the mode of new files', { skip: process.platform === 'win32' && 'Windo
     assert.deepEqual(modes(file), ['640'])
   })
 
-  it('is private for a backup and a restored directory, but not for their parents or a directory that exists', async () => {
+  it('is private for a backup and a restored directory and their new parents, but not for one that exists', async () => {
     using directory = new TemporaryDirectory()
     const [backup, restored] = [join(directory.path, 'a', 'backup'), join(directory.path, 'b', 'data')]
     await run('backup', backup)
     await run('restore', backup, '--data', restored)
-    assert.deepEqual(modes(backup, restored, dirname(backup), dirname(restored)), ['700', '700', '755', '755'])
+    assert.deepEqual(modes(backup, restored, dirname(backup), dirname(restored)), ['700', '700', '700', '700'])
     const existing = join(directory.path, 'existing')
     mkdirSync(existing)
     await run('backup', existing)
