@@ -213,8 +213,10 @@ fn acks_within_a_batch_survive_a_kill_and_those_of_one_read_share_a_record() {
         let place = [("topic", "rmq_sys_LITE_LOG"), ("queueId", "0")];
         peer.call(GET_MAX_OFFSET, &place, &[]).field("offset").parse().unwrap()
     };
+    // This also records the pop, which the upkeep would otherwise do at a moment of its own.
+    scene.peer.finish(&running[0]);
     let before = records(&mut scene.peer);
-    let acks = [0, 1, 3].map(|index| scene.peer.frame(ACK_MESSAGE, &running[index].fields(), &[]));
+    let acks = [1, 3].map(|index| scene.peer.frame(ACK_MESSAGE, &running[index].fields(), &[]));
     scene.peer.write(&acks.concat());
     acks.iter().for_each(|_| assert_eq!(scene.peer.receive().code, SUCCESS));
     assert_eq!(records(&mut scene.peer), before + 1);
