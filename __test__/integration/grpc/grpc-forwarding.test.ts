@@ -210,7 +210,12 @@ describe('a forwarded gRPC call', () => {
 
   for (const nodesTrustEachOther of [true, false]) {
     it(`has its caller's permissions, ${nodesTrustEachOther ? 'with' : 'without'} credentials of the nodes`, async () => {
-      const tls = { cert: tlsFixture('server.pem'), key: tlsFixture('server.key'), nameServerCa: tlsFixture('ca.pem') }
+      const tls = {
+        mode: 'permissive' as const,
+        cert: tlsFixture('server.pem'),
+        key: tlsFixture('server.key'),
+        nameServerCa: tlsFixture('ca.pem')
+      }
       const shared = { grpcPort: 0, tls, auth: { admin: ROOT }, nameServerCredentials: ROOT }
       const config = nodesTrustEachOther ? { innerClientAuthenticationCredentials: JSON.stringify(ROOT) } : {}
       await using a = await startServer({ ...shared, config: { ...config, brokerName: 'a' } })
