@@ -28,7 +28,11 @@ const ADMIN = { accessKey: 'admin', secretKey: 'admin-secret' }
 /** Not a super user, whose policies would be skipped. */
 const SENDER = { accessKey: 'sender', secretKey: 'sender-secret' }
 const ACL = aclWith(ADMIN)
-const CERTIFICATE = { 'tls.server.certPath': tlsFixture('server.pem'), 'tls.server.keyPath': tlsFixture('server.key') }
+const CERTIFICATE = {
+  'tls.server.mode': 'permissive',
+  'tls.server.certPath': tlsFixture('server.pem'),
+  'tls.server.keyPath': tlsFixture('server.key')
+}
 
 async function startServer(side: Side, isSecure: boolean, directory: TemporaryDirectory): Promise<BenchServer> {
   if (side === 'ours') return startNative(isSecure ? { ...ACL, ...CERTIFICATE } : {})
