@@ -4,6 +4,7 @@ import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { Admin, NotSupportedError, Producer, type ProducerOptions } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { timers } from '../../../ts/timers.js'
 import { allow } from '../../support/background-errors.js'
 import { FakeCluster, FakeServer, knows, reply, stored } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
@@ -106,14 +107,17 @@ describe('a producer', () => {
     assert.equal((await producer.sendBatch([MESSAGE, MESSAGE])).length, 2)
   })
 
-  it('repeats a send that a former master has refused late', async () => {
+  it('repeats a send that a former master has refused late', async t => {
     await using cluster = await FakeCluster.start('a')
     const refusal = { code: 14, remark: 'this replica of broker a is not its master now' }
+    const { now } = timers
     cluster.onSend = ({ request, socket }, count) => {
-      if (count > 1) socket.write(stored(request))
-      else setTimeout(() => socket.write(reply(request, refusal)), 2_500)
+      if (count > 1) return void socket.write(stored(request))
+      // The refusal takes 25 of the send's 60 seconds.
+      t.mock.method(timers, 'now', () => now() + 25_000)
+      socket.write(reply(request, refusal))
     }
-    await using producer = await producerOf(cluster, { sendMsgTimeout: 6_000 })
+    await using producer = await producerOf(cluster, { sendMsgTimeout: 60_000 })
     assert.equal((await producer.send(MESSAGE)).sendStatus, 'SEND_OK')
   })
 
