@@ -54,8 +54,8 @@ export class SecureSetup {
   }
 
   /**
-   * Loads the set-up of the data directory, after creating or copying it if a flag asks for that. An existing one applies
-   * without a flag too: forgetting it must not open the broker.
+   * Loads the set-up of the data directory, after creating or copying it if a flag asks for that. An existing one
+   * applies without a flag too: forgetting it must not open the broker.
    */
   static async open(options: ServerOptions, flags: SecureFlags): Promise<SecureSetup | undefined> {
     const isRequested = (flags.secure ?? flags.secrets) !== undefined

@@ -53,7 +53,7 @@ export async function createDirectory(directory: string, files: Files): Promise<
   }
 }
 
-/** After a crash each file has its old or its new content. It writes none that is unchanged, as the disk may be full. */
+/** After a crash each file has its old or its new content. It skips unchanged files: the disk may be full. */
 export async function replaceFiles(directory: string, files: Files): Promise<void> {
   for (const [name, text] of Object.entries(files)) {
     const path = join(directory, name)

@@ -84,7 +84,8 @@ export function cursorOf(query: Query): Cursor | undefined {
 /** Entry by entry, because a short URL can inflate to JSON that takes hundreds of megabytes once it is parsed. */
 function parseCursor(json: string): Cursor {
   const cursor = new Map<string, number>()
-  let [count, end] = [0, 0]
+  let count = 0
+  let end = 0
   for (const [matched, entry] of json.matchAll(ENTRY)) {
     if (++count > MAX_CURSOR_QUEUES) break
     cursor.set(...(JSON.parse(entry!) as [string, number]))

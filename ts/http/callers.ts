@@ -96,7 +96,8 @@ export class Callers {
   /**
    * The caller of a request, which has to {@link leave} afterwards.
    *
-   * @throws Problem if the header is malformed or is missing where it is needed, its address has guessed too often, or there is no room
+   * @throws Problem if the header is malformed or is missing where it is needed, its address has guessed too often,
+   *   or there is no room
    */
   enter(authorization: string | undefined, address: string): Caller {
     if (!authorization && this.#config.needsUsers)

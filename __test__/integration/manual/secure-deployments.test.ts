@@ -1,4 +1,4 @@
-/** The manual's commands for a cluster, and those of the Compose files and the systemd unit, as they are written. */
+/** Runs the commands of the cluster's manual, the Compose files and the systemd unit as they are written. */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'

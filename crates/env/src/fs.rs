@@ -33,7 +33,8 @@ pub trait Fs: Send + Sync + Debug {
         self.open(path, OpenMode::CreateNew)
     }
 
-    /// Creates a directory and its missing parents, which only their owner can enter. An existing directory keeps its mode.
+    /// Creates a directory and its missing parents, which only their owner can enter. An existing directory keeps
+    /// its mode.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
     /// The entries of a directory, in no particular order.

@@ -9,7 +9,7 @@ import { timers } from '../../timers.js'
  * Keeps a copy of a member's claims on the slaves of their masters, so that the next master knows them before any
  * member learns of it. A copy ends with its connection, so a dead member leaves none behind.
  *
- * Nothing waits for these requests, and none is repeated: a broker handles those of one connection in order, or the
+ * Nothing waits for these requests, and none is repeated: a broker handles a connection's requests in order, or the
  * connection closes.
  */
 export class StandbyClaims {
@@ -65,7 +65,7 @@ export class StandbyClaims {
     this.#releaseCopies()
   }
 
-  /** Those that keep claims, and have responded on their present connection. */
+  /** The slaves that keep claims, and have responded on their present connection. */
   #slavesOf(mq: MessageQueue): string[] {
     const { routes, features } = this.#instance
     const name = routes.brokerNameOf(mq)

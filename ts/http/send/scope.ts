@@ -5,8 +5,8 @@ import { MAX_DEDUPLICATION_ID_BYTES } from '../../message/message.js'
 import type { Caller } from '../callers.js'
 
 /**
- * Puts the caller's user in front of the message's id, whether that is from the header, a field or a property. Otherwise
- * a caller could spell out another user's id. Every gateway of a cluster has to give the same result.
+ * Puts the caller's user in front of the message's id, whether that is from the header, a field or a property.
+ * Otherwise a caller could spell out another user's id. Every gateway of a cluster has to give the same result.
  */
 export function scopeToUser(message: Message, { options: { credentials } }: Caller): void {
   if (credentials === undefined || message.deduplicationId === undefined) return

@@ -108,7 +108,8 @@ pub(crate) fn refuse_id_of_another_user(
     {
         return Ok(());
     }
-    let (group, client_id) = (excerpt(group), excerpt(client_id));
+    let group = excerpt(group);
+    let client_id = excerpt(client_id);
     let remark = format!(
         "another user's member of group {group} has the client id {client_id}; give this client another instanceName"
     );

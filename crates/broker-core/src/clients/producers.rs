@@ -48,8 +48,8 @@ impl Owner {
 }
 
 impl Producers {
-    /// Removes those of the `left` clients that are no longer in any group. A user keeps the id of one that `may_return`
-    /// until it expires.
+    /// Removes each client in `left` that is no longer in any group. If the client `may_return`, its user keeps the id
+    /// until the id expires.
     fn forget(&mut self, left: &[ClientChannelInfo], may_return: bool) {
         let mut seen = HashSet::new();
         for ClientChannelInfo { client_id, connection, .. } in left {

@@ -47,8 +47,8 @@ fn rule_of(config: &TopicConfig) -> Option<Keep> {
     None
 }
 
-/// Whether a topic could lose a message sooner with the attributes `after`. Any limit can where there was none, because it
-/// no longer waits for the topic's groups.
+/// Whether a topic could lose a message sooner with the attributes `after`. Any limit can where there was none,
+/// because it no longer waits for the topic's groups.
 pub(crate) fn is_shortened(before: &TopicConfig, after: &TopicConfig, of_log: Duration) -> bool {
     let lite_minutes = |config: &TopicConfig| Some(expiration_minutes(&config.attributes)).filter(|it| *it > 0);
     if lite_minutes(after).is_some_and(|after| lite_minutes(before).is_none_or(|before| after < before)) {

@@ -31,7 +31,8 @@ pub(super) fn server_config(config: &TlsConfig, files: &PemFiles) -> Result<Serv
     Ok(builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(Identity(files.identity()?))))
 }
 
-/// Unlike Apache's broker, it verifies the name in a certificate too. Otherwise any client of the same CA could pose as a server.
+/// Unlike Apache's broker, it verifies the name in a certificate too. Otherwise any client of the same CA could
+/// pose as a server.
 pub(super) fn client_config(config: &TlsConfig, files: &PemFiles) -> Result<ClientConfig, SecurityError> {
     let provider = provider(config);
     let verifier = if config.verify_server.unwrap_or(config.client.authorities.is_some()) {

@@ -66,7 +66,8 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
 /// Whether an [`update`] with this change would let an existing topic drop messages sooner.
 pub fn would_shorten_retention(core: &Core, change: &TopicConfig) -> bool {
     let Some(topic) = core.meta.topics.select(&change.topic_name) else { return false };
-    let (before, mut changes) = (topic.config(), change.attributes.clone());
+    let before = topic.config();
+    let mut changes = change.attributes.clone();
     drop_those_in_effect(&mut changes, &before.attributes);
     // The update refuses changes that are invalid.
     alter_topic_attributes(Some(before.attributes.clone()), &changes).is_ok_and(|attributes| {

@@ -23,7 +23,8 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
     )?;
     limits::check(client.client_id.len(), limits::MAX_CLIENT_ID_BYTES, "bytes of a client id")?;
     let fingerprint = heartbeat.heartbeat_fingerprint;
-    let (mut sub_changed, mut refused) = (false, Ok(()));
+    let mut sub_changed = false;
+    let mut refused = Ok(());
     for consumer in &heartbeat.consumer_data_set {
         let group = &*consumer.group_name;
         // The client's other groups must not expire because of this one.
