@@ -31,13 +31,15 @@ export async function sendForms(producer: Producer, queue: MessageQueue, tell: C
   )
   producer.send(message, first, (error, result) => tell(error, result))
   await producer.sendOneway(message, first)
-  await producer.request(message, selectMessageQueueByRandom)
-  // @ts-expect-error this selector needs its argument
-  await producer.send(message, choose)
+  await producer.request(message, selectMessageQueueByRandom, undefined)
+  // @ts-expect-error a selector needs its argument
+  await producer.request(message, first)
+  // @ts-expect-error a selector needs its argument
+  await producer.send(message, first)
   return [
-    await producer.send(message, first),
-    await producer.send(message, selectMessageQueueByRandom),
-    await producer.send(message, { select: first }),
+    await producer.send(message, first, undefined),
+    await producer.send(message, selectMessageQueueByRandom, undefined),
+    await producer.send(message, { select: first }, undefined),
     await producer.send(message, { select: (queues, given, arg) => choose(queues, given, arg) }, 3),
     await producer.send(message),
     await producer.send(message, undefined),

@@ -4,7 +4,7 @@ import { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS, suggestion } from '../../options.js'
 import type { Bulk } from '../../client/send/bulk.js'
 import type { ResultListener } from '../../client/send/types.js'
-import { isLoneSelector } from '../lone-selector.js'
+import { selectMessageQueueByRandom } from '../queue-selector.js'
 import type { MessageQueueSelector, SendOptions } from '../types.js'
 import type { SendResult } from '../../client/send/result.js'
 
@@ -39,11 +39,20 @@ export interface SendArguments {
 export const NO_ARGUMENTS: SendArguments = {}
 
 /**
- * Whether the last argument is a callback. Any function is, except a lone selector whose argument was omitted.
+ * Whether the last argument is a callback, as any function there is.
+ *
+ * @throws InvalidArgumentError if the only argument is evidently a selector, whose message would go to any queue
  */
 export function hasCallback(args: readonly unknown[]): boolean {
   const last = args.at(-1)
-  return typeof last === 'function' && (args.length > 1 || !isLoneSelector(last as MessageQueueSelector<unknown>))
+  if (typeof last !== 'function') return false
+  if (args.length === 1 && (last.length > 2 || last === selectMessageQueueByRandom)) {
+    throw new InvalidArgumentError(
+      'a single function after the message must be a callback (error, result); ' +
+        'pass a selector with its argument, as in (message, selector, undefined)'
+    )
+  }
+  return true
 }
 
 /**
