@@ -52,7 +52,6 @@ fn send_request(out: &mut Vec<u8>, serialize_type: SerializeType, signer: Option
         retry_age: None,
         copy_id: None,
         series: None,
-        timeout: None,
         producer_id: None,
     };
     let mut writer = FrameWriter::begin(out, serialize_type, Head::request(310, 77));

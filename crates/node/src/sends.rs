@@ -1,7 +1,5 @@
 //! A batch of sends from JavaScript: its frames, and the completions for their responses.
 
-use std::time::Duration;
-
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_codec::header::{SendMessageResponseHeader, SendMessagesRequestHeader};
@@ -13,9 +11,6 @@ use rocketmq_codec::{
 use rocketmq_remoting::ChannelBinding;
 
 use crate::completions::{Completions, Sent, Target};
-
-/// From this timeout on, a quota's longest wait fits, and the broker need not be told.
-const AMPLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What all sends of a producer to one broker have in common.
 #[napi(object)]
@@ -43,10 +38,9 @@ pub struct Framer<'a> {
 }
 
 impl<'a> Framer<'a> {
-    /// `timeout` is `None` for one-way sends.
     pub fn new(
         template: &'a NativeSendTemplate,
-        timeout: Option<Duration>,
+        is_oneway: bool,
         serialize_type: SerializeType,
         language: u8,
         signer: Option<&'a Signer>,
@@ -58,8 +52,7 @@ impl<'a> Framer<'a> {
             unit_mode: template.unit_mode,
             broker_name: Some(template.broker_name.as_str().into()),
             store_id: template.store_id.as_deref().map(Into::into),
-            timeout: timeout.filter(|timeout| *timeout < AMPLE_TIMEOUT).map(|timeout| timeout.as_millis() as i64),
-            producer_id: timeout.map(|_| template.producer_id.as_str().into()),
+            producer_id: (!is_oneway).then(|| template.producer_id.as_str().into()),
         };
         Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, language, signer, binding: None }
     }

@@ -84,13 +84,11 @@ pub(super) fn serve_in_order(
 ) -> impl Future<Output = ()> + Send + use<> {
     let (this, frame) = (front.this.clone(), frame.map(<[u8]>::to_vec));
     let (batch, pending_sends) = (session.batch.take(), std::mem::take(&mut session.pending_sends));
-    let refused_series = Arc::clone(&session.quotas.refused_series);
     let blocked_entry = session.blocked_entry.take();
     let of_thread = Arc::clone(connection);
     let job = move || {
         let Some(front) = this.upgrade() else { return };
         let mut session = Session { batch, pending_sends, blocked_entry, ..Session::default() };
-        session.quotas.refused_series = refused_series;
         serve(&front, &of_thread, &mut session, frame.as_deref());
     };
     awaited(front, connection, Lane::Messages, job)

@@ -81,7 +81,7 @@ pub(super) fn send_message(mut call: Call<'_>) -> Handled {
         call.session.is_unfinished = true;
         return Ok(());
     }
-    let source = Source::of(&call, &header.producer_group, header.producer_id.as_deref(), header.timeout);
+    let source = Source::of(&call, &header.producer_group, header.producer_id.as_deref());
     let quotas = source.quotas(&call, &header.topic);
     source.add_send(&mut call, quotas.as_ref(), (request.code, &header, request.body), ReplyTo::of(request))
 }
@@ -95,17 +95,14 @@ pub(super) struct Source<'a> {
     is_oneway: bool,
     /// A sender that has one obeys waits.
     producer_id: Option<&'a str>,
-    time_left: Option<Duration>,
 }
 
 impl<'a> Source<'a> {
-    pub(super) fn of(call: &Call<'a>, group: &'a str, producer_id: Option<&'a str>, timeout_ms: Option<i64>) -> Self {
+    pub(super) fn of(call: &Call<'a>, group: &'a str, producer_id: Option<&'a str>) -> Self {
         let Call { front, session, request, user, .. } = call;
         let is_oneway = request.is_oneway();
         // A one-way sender would learn neither of a wait nor of a refusal.
         let producer_id = if is_oneway { None } else { producer_id };
-        // The timeout only limits the delay of a response.
-        let timeout_ms = if producer_id.is_some() { None } else { timeout_ms };
         Self {
             user: user.map(|user| user.name()),
             is_ordinary_user: front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super()),
@@ -113,15 +110,14 @@ impl<'a> Source<'a> {
             group,
             is_oneway,
             producer_id,
-            time_left: timeout_ms.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs())),
         }
     }
 
     /// Those of its sends to a topic.
     pub(super) fn quotas(&self, call: &Call<'_>, topic: &str) -> Option<SendQuotas> {
-        let Self { account, group, is_oneway, time_left, .. } = self;
+        let Self { account, group, is_oneway, .. } = self;
         let sender = Sender { account: account.as_ref(), peer: call.connection.peer(), group, is_oneway: *is_oneway };
-        SendQuotas::of(call.core, &sender, topic, *time_left)
+        SendQuotas::of(call.core, &sender, topic, None)
     }
 
     /// Adds a send to the session's batch. It comes as the code, header and body that it has as a request of its own.
@@ -143,8 +139,7 @@ impl<'a> Source<'a> {
         }
         let obeys_waits = producer_id.is_some();
         if !is_oneway {
-            let series = if send.options.numbered.is_some() { None } else { header.series };
-            session.quotas.admit_send(core, quotas, &send, series, obeys_waits)?;
+            session.quotas.admit_send(core, quotas, &send, obeys_waits)?;
         } else if let Some(quotas) = quotas
             && !session.quotas.admit_oneway(core, quotas, &send, &front.slowed_oneways)?
         {

@@ -1,11 +1,9 @@
 //! What a connection knows about quotas, and the pace of its sends.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::quotas::connections::ConnectionUsers;
 use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas};
@@ -17,8 +15,6 @@ use rocketmq_env::{Clock, sleep};
 
 /// A paused connection looks again at least this often, because the quota may have been raised, or the broker may be stopping.
 const RECHECK: Duration = Duration::from_millis(100);
-/// A stream has one series at a time, so this many streams of a connection keep their order while they are refused.
-const MAX_REFUSED_SERIES: usize = 256;
 
 /// Times are uptimes of the connection clock.
 #[derive(Debug, Default)]
@@ -28,8 +24,6 @@ pub(super) struct SessionQuotas {
     pub(super) is_detached: bool,
     /// That of the current request's user.
     pub(super) account: Option<Arc<Account>>,
-    /// The latest last. It is shared with the threads that serve this connection's sends.
-    pub(super) refused_series: Arc<Mutex<VecDeque<(i32, Refusal)>>>,
     /// The current request comes again at this time, and nothing is read until then.
     pub(super) pause: Option<Duration>,
     /// The current send is refused, and gets its response at this time.
@@ -37,43 +31,24 @@ pub(super) struct SessionQuotas {
 }
 
 impl SessionQuotas {
-    /// Checks a send that gets a response. One that follows a refused send of its series is refused too, whatever the quotas say by
-    /// now, so that the client can repeat them in order.
+    /// Checks a send that gets a response.
     #[inline]
     pub(super) fn admit_send(
         &mut self,
         core: &Core,
         quotas: Option<&SendQuotas>,
         send: &SendRequest<'_>,
-        series: Option<i32>,
         obeys_waits: bool,
     ) -> Result<(), Refusal> {
-        let check = || match quotas {
+        let checked = match quotas {
             Some(quotas) if obeys_waits => quotas.check_with_waits(core, amounts_of(send)),
             Some(quotas) => quotas.check(core, Some(amounts_of(send))),
             None => Ok(()),
-        };
-        let checked = match series {
-            Some(series) => self.check_in_series(series, check),
-            None => check(),
         };
         if checked.is_err() {
             self.refusal_due = if obeys_waits { None } else { quotas.map(SendQuotas::refusal_due) };
         }
         checked
-    }
-
-    fn check_in_series(&self, series: i32, check: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {
-        let mut refused = self.refused_series.lock();
-        if let Some((_, refusal)) = refused.iter().rfind(|(each, _)| *each == series) {
-            return Err(refusal.clone());
-        }
-        check().inspect_err(|refusal| {
-            if refused.len() == MAX_REFUSED_SERIES {
-                refused.pop_front();
-            }
-            refused.push_back((series, refusal.clone()));
-        })
     }
 
     /// Whether a one-way send is served now. It has no response to delay, and its sender would not learn of a refusal. So it waits

@@ -41,7 +41,7 @@ pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
     let first = call.session.blocked_entry.take().unwrap_or(0);
     entries.by_ref().take(first.into()).for_each(drop);
     let is_measured = call.session.is_measured;
-    let source = Source::of(&call, &common.producer_group, common.producer_id.as_deref(), common.timeout);
+    let source = Source::of(&call, &common.producer_group, common.producer_id.as_deref());
     let (mut permitted, mut run) = (Vec::new(), None);
     for index in first..u16::MAX {
         let Some(entry) = &entries.next() else { break };

@@ -3,33 +3,10 @@
 use std::sync::Arc;
 
 use crate::numbered::{OUT_OF_SEQUENCE, STORED, entry, first, follows, outcome};
-use crate::support::{Peer, Received, TestBroker, send_fields};
-use rocketmq_codec::request_code::{SEND_MESSAGE_V2, SET_QUOTA};
-use rocketmq_codec::response_code::{SUCCESS, SYSTEM_BUSY};
+use crate::support::{Peer, Received, TestBroker};
+use rocketmq_codec::request_code::SET_QUOTA;
+use rocketmq_codec::response_code::SUCCESS;
 use rocketmq_env::VirtualClock;
-
-fn send_in(peer: &mut Peer, series: &str) -> i32 {
-    peer.call(SEND_MESSAGE_V2, &[send_fields("T", "0", ""), vec![("series", series)]].concat(), &[0; 1_000]).code
-}
-
-#[test]
-fn the_rest_of_a_refused_series_is_refused_on_its_connection_though_the_quota_is_gone() {
-    let server = TestBroker::start();
-    let (mut peer, mut other) = (server.connect(), server.connect());
-    let mut set_rate = |rate: &str| {
-        let change = format!(r#"{{"limits":{{"sendBytesPerSecond":{rate}}}}}"#);
-        assert_eq!(other.call(SET_QUOTA, &[("subject", "Topic:T")], change.as_bytes()).code, SUCCESS);
-    };
-    set_rate("1");
-    assert_eq!([send_in(&mut peer, "1"), send_in(&mut peer, "1")], [SUCCESS, SYSTEM_BUSY]);
-    set_rate("null");
-    assert_eq!(send_in(&mut peer, "1"), SYSTEM_BUSY);
-    assert_eq!(
-        [send_in(&mut peer, "2"), peer.send("T", 0, b"in none", "").code, send_in(&mut other, "1")],
-        [SUCCESS; 3]
-    );
-    assert_eq!(peer.pull("T", 0, 0, "*").records().len(), 4);
-}
 
 /// A broker on which T may get one message a second. Its time stands still, so a delayed response would never come.
 fn with_slow_topic() -> (TestBroker, Peer) {
@@ -53,10 +30,10 @@ fn waits(response: &Received) -> [u32; 2] {
 }
 
 #[test]
-fn a_producer_gets_its_wait_at_once_and_is_refused_if_it_ignores_that_whatever_its_timeout() {
+fn a_producer_gets_its_wait_at_once_and_is_refused_if_it_ignores_that() {
     let (_server, mut peer) = with_slow_topic();
     let attempts = [first(1), follows(2), follows(3), follows(4), follows(5), follows(6)];
-    let responses = attempts.map(|series| peer.attempt_with(series, &[("timeout", "30")], b"x"));
+    let responses = attempts.map(|series| peer.attempt_with(series, &[], b"x"));
     assert_eq!(responses.each_ref().map(outcome), [STORED, STORED, STORED, STORED, "2 quota", "2 quota"]);
     assert_eq!(responses.each_ref().map(waits), [0, 1_000, 2_000, 2_000, 2_000, 2_000].map(|ms| [0, ms]));
 }

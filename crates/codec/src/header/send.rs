@@ -72,11 +72,8 @@ headers! {
         retry_age: Option<i64> = "retryAge",
         /// An extension: the same in all requests for one retry or dead letter.
         copy_id: Option<Cow<'a, str>> = "copyId",
-        /// An extension: once a quota has refused a send, the later ones on the connection with the same number are
-        /// refused too. With `producer_id`, a negative value is a [`Sequence`](crate::message::Sequence) instead.
+        /// An extension: with `producer_id`, the attempt's [`Sequence`](crate::message::Sequence).
         series: Option<i32> = "series",
-        /// An extension: how many milliseconds the client waits for the response. A quota delays that by less.
-        timeout: Option<i64> = "timeout",
         /// An extension: the random id of a producer that obeys [`Waits`](crate::Waits), and may number its attempts.
         producer_id: Option<Cow<'a, str>> = "producerId",
     }
@@ -95,8 +92,6 @@ headers! {
         broker_name: Option<Cow<'a, str>> = "n",
         /// As in [`SendMessageRequestHeaderV2`].
         store_id: Option<Cow<'a, str>> = "storeId",
-        /// As in [`SendMessageRequestHeaderV2`].
-        timeout: Option<i64> = "timeout",
         /// As in [`SendMessageRequestHeaderV2`].
         producer_id: Option<Cow<'a, str>> = "producerId",
     }
@@ -186,7 +181,6 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             retry_age: None,
             copy_id: None,
             series: None,
-            timeout: None,
             producer_id: None,
         }
     }

@@ -103,7 +103,6 @@ impl Entry<'_> {
             retry_age: None,
             copy_id: None,
             series: self.series,
-            timeout: common.timeout,
             producer_id: common.producer_id.as_deref().map(Cow::Borrowed),
         }
     }

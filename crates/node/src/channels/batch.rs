@@ -24,9 +24,9 @@ pub struct Template {
 }
 
 impl Template {
-    fn framer<'a>(&'a self, encoding: &'a Encoding, frames: &Frames<'_, Handler>) -> Framer<'a> {
+    fn framer<'a>(&'a self, encoding: &'a Encoding, is_oneway: bool) -> Framer<'a> {
         let Encoding { serialize_type, language, signer } = encoding;
-        Framer::new(&self.fields, frames.time_left(), *serialize_type, *language, signer.as_deref())
+        Framer::new(&self.fields, is_oneway, *serialize_type, *language, signer.as_deref())
     }
 
     pub fn frame_oneways(
@@ -36,7 +36,7 @@ impl Template {
         bytes: &[u8],
         frames: &mut Frames<'_, Handler>,
     ) -> Result<()> {
-        let (mut entries, framer) = (entries_of(bytes)?, self.framer(encoding, frames));
+        let (mut entries, framer) = (entries_of(bytes)?, self.framer(encoding, true));
         frames.oneways(Some(Pending::Invoke(token)), |out, opaque| {
             entries.try_for_each(|entry| framer.oneway(out, opaque, &entry))
         });
@@ -78,7 +78,7 @@ impl Batch {
     pub fn frame(self, token: u32, encoding: &Encoding, bytes: &[u8], frames: &mut Frames<'_, Handler>) -> Result<()> {
         let Compressed { body_bytes, errors } = self.compressed;
         let entries = entries_of(bytes)?;
-        let framer = self.template.framer(encoding, frames);
+        let framer = self.template.framer(encoding, false);
         let alone = |index: u32, entry: &Entry<'_>| {
             let body_bytes = body_bytes.get(index as usize).copied().unwrap_or_default();
             Pending::Alone(PendingAlone::new(Target { token, entry: index }, entry, body_bytes))

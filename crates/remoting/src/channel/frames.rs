@@ -2,7 +2,6 @@
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use rocketmq_codec::FrameError;
 
@@ -100,12 +99,6 @@ impl<H: ChannelHandler> Frames<'_, H> {
     /// The binding of the connection on which the frames leave, if the server has offered it.
     pub fn binding(&self) -> Option<ChannelBinding> {
         self.wire.connection.shared_binding().copied()
-    }
-
-    /// The rest of the request's timeout.
-    pub fn time_left(&self) -> Option<Duration> {
-        let left_ms = self.timing.deadline_ms().saturating_sub(self.now_ms);
-        self.timing.terms.timeout.map(|_| Duration::from_millis(left_ms))
     }
 
     /// Adds a frame that gets a response.
