@@ -161,6 +161,8 @@ export class ClientInstance {
   /** Set before the start, on an instance that has no other members. It then has no group, and sends no heartbeats. */
   followers: FollowersInner | undefined
   readonly #producers = new Map<string, ProducerInner>()
+  /** The producers that wait for the responses to their unregistering, before which a broker sends its last notices. */
+  readonly #leavingProducers = new Map<string, ProducerInner | undefined>()
   readonly #consumers = new Map<string, ConsumerInner>()
   /** The status objects of admin clients. They belong to no group, and send no heartbeats. */
   readonly #admins = new Set<ClientStatus>()
@@ -280,8 +282,19 @@ export class ClientInstance {
    * @returns the timeouts of those
    */
   async unregisterProducer(group: string, signal?: AbortSignal, needed?: ReadonlySet<string>): Promise<TimeoutError[]> {
+    this.#leavingProducers.set(group, this.#producers.get(group))
     this.#producers.delete(group)
-    return this.#leave({ producerGroup: group }, this.routes.addresses(false), signal, needed)
+    try {
+      return await this.#leave({ producerGroup: group }, this.routes.addresses(false), signal, needed)
+    } finally {
+      this.#leavingProducers.delete(group)
+    }
+  }
+
+  /** Reports a background failure to the producer of a group, or to all members if it has none. */
+  reporterOf(producerGroup: string): ErrorReporter {
+    const producer = this.#leavingProducers.get(producerGroup) ?? this.#producers.get(producerGroup)
+    return producer?.status?.report ?? this.report
   }
 
   /** Removes a consumer, and unregisters it from the brokers. Shuts down after the last member. */
@@ -431,10 +444,11 @@ export class ClientInstance {
   ): Promise<TimeoutError[]> {
     const last = this.#unused && this.#state === ServiceState.RUNNING
     const groups = last ? [group, { producerGroup: CLIENT_INNER_PRODUCER_GROUP }] : [group]
-    const requests = this.#unregister(groups, addresses, signal)
+    // A VIP channel is a connection of its own, and only a response on it follows its one-way sends.
+    const awaited = addresses.map(address => this.sendAddress(address)).filter(address => needed?.has(address))
+    const requests = this.#unregister(groups, [...new Set([...addresses, ...awaited])], signal)
     // A broker that misses the request notices when the connection closes.
     await this.health.withoutStragglers(requests)
-    const awaited = addresses.filter(address => needed?.has(this.sendAddress(address)))
     const results = await Promise.all(awaited.map(address => requests.get(address)!))
     // Another client may have joined meanwhile.
     await this.#memberLeft()

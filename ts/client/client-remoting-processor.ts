@@ -4,6 +4,7 @@ import type { RemotingCommand, RemotingResponse } from '../remoting/types.js'
 import { encodeQueueTable, parseOffsetTable } from '../route/queue-table.js'
 import type { ClientInstance } from './client-instance.js'
 import { type QueueOffset, encodeConsumerRunningInfo } from './consumer-info.js'
+import { receiveRefusedOneways } from './refused-oneways.js'
 import { receiveReply } from './reply-receiver.js'
 import { receiveTransactionCheck } from './transaction-check.js'
 
@@ -49,6 +50,8 @@ export class ClientRemotingProcessor {
         return receiveTransactionCheck(this.#instance.transactionChecks, this.#instance.report, address, request)
       case RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT:
         return receiveReply(this.#instance.awaitedReplies, request)
+      case RequestCode.NOTIFY_ONEWAYS_REFUSED:
+        return receiveRefusedOneways(this.#instance, address, request)
       default:
         return undefined
     }

@@ -190,6 +190,8 @@ pub mod request_code {
     pub const SEND_MESSAGE_ONCE: i32 = 21_022;
     /// Not Apache's: sends to any topics and queues in one frame.
     pub const SEND_MESSAGES: i32 = 21_023;
+    /// Not Apache's: tells a client that its one-way sends were refused.
+    pub const NOTIFY_ONEWAYS_REFUSED: i32 = 21_024;
     /// Not Apache's.
     pub const GET_TOPIC_STORAGE: i32 = 21_030;
     /// Not Apache's.

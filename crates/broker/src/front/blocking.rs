@@ -85,9 +85,11 @@ pub(super) fn serve_in_order(
     let (this, frame) = (front.this.clone(), frame.map(<[u8]>::to_vec));
     let (batch, pending_sends) = (session.batch.take(), std::mem::take(&mut session.pending_sends));
     let blocked_entry = session.blocked_entry.take();
-    let of_thread = Arc::clone(connection);
+    let (of_thread, event_loop) = (Arc::clone(connection), Handle::current());
     let job = move || {
         let Some(front) = this.upgrade() else { return };
+        // A reply and a refused one-way send start tasks.
+        let _entered = event_loop.enter();
         let mut session = Session { batch, pending_sends, blocked_entry, ..Session::default() };
         serve(&front, &of_thread, &mut session, frame.as_deref());
     };
@@ -119,7 +121,7 @@ fn serve(front: &Front, connection: &Arc<Connection>, session: &mut Session, fra
         if let Err(refusal) = &handled {
             tracing::debug!(request = request.code, peer = %connection.peer(), code = refusal.code, "request refused");
             if request.is_oneway() {
-                front.refused_oneways.note_request(request, refusal);
+                front.refused_oneways.note_request(connection, request, refusal);
             }
         }
         counted = served(request, &handled, &responses);

@@ -20,7 +20,7 @@ use tokio::sync::{Notify, Semaphore};
 use super::channel::RemotingChannel;
 use super::client_calls::ClientCalls;
 use super::link::Link;
-use super::oneways::RefusedOneways;
+use super::oneways::{OnewaySend, RefusedOneways};
 use super::session_quotas::{SessionQuotas, SlowedOneways};
 
 use super::snapshots::Snapshots;
@@ -77,7 +77,7 @@ impl Front {
         store_id: Arc<StoreId>,
     ) -> Arc<Self> {
         let client_calls = Arc::new(ClientCalls::new(core.connection_clock()));
-        let refused_oneways = Arc::new(RefusedOneways::new(core.config().events.clone()));
+        let refused_oneways = Arc::new(RefusedOneways::new(&core));
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
             broker_name: core.config().broker_name.clone(),
@@ -203,7 +203,8 @@ pub(crate) struct Session {
 #[derive(Debug)]
 pub(super) struct PendingSend {
     pub(super) to: ReplyTo,
-    pub(super) is_oneway: bool,
+    /// Set if it gets no response.
+    pub(super) oneway: Option<Arc<OnewaySend>>,
     pub(super) added: AddedSend,
     /// When a rate allows the response.
     pub(super) due: Option<Duration>,

@@ -10,6 +10,6 @@ use super::context::{Front, name_of};
 pub(super) fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied: Denied) -> Refusal {
     let redacted = || denied.redacted(|name| front.access.users().may_log(name));
     front.audit.record(AuditKind::Refusal, || AuditLine::denied(name_of(request), connection.peer(), &redacted()));
-    // The refusal of a one-way request goes to the log instead of the client.
+    // The refusal of a one-way request also goes to the log.
     Refusal::from(if request.is_oneway() { redacted() } else { denied })
 }

@@ -113,7 +113,7 @@ fn check_while_stopping(Call { front, core, request, .. }: &Call<'_>, row: &Row)
         return Ok(());
     }
     let config = core.config();
-    // Its sender would never learn of a refusal. A replica cannot store it, because it has passed its role on.
+    // Its sender would not repeat it. A replica cannot store it, because it has passed its role on.
     let is_stored = row.class == Class::Send && request.is_oneway() && !config.replication.is_enabled();
     if matches!(row.class, Class::Send | Class::Data) && !is_stored {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));

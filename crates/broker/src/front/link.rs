@@ -265,7 +265,7 @@ impl Shared {
         let mut rest = &unsent[..];
         while let Ok(Some((request, length))) = first_frame(rest) {
             if request.is_oneway() {
-                self.refused_oneways.note_request(&request, &refusal);
+                self.refused_oneways.note_request(&self.client, &request, &refusal);
             }
             rest = &rest[length..];
         }

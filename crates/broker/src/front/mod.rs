@@ -31,6 +31,7 @@ mod link;
 mod lite;
 mod message_state;
 mod offsets;
+mod oneway_notices;
 pub(crate) mod oneways;
 mod permission;
 mod pop;

@@ -1,12 +1,19 @@
 //! Rejected oneway requests. No response can report them, so they become events: the first of each kind immediately,
-//! then periodic counts.
+//! then periodic counts. This package's client also gets notices of its sends among them.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::event::{BrokerEvent, EventSink};
-use rocketmq_codec::{Command, Refusal};
+use rocketmq_codec::request_code::*;
+use rocketmq_codec::{Command, Refusal, language_code};
+use rocketmq_remoting::Connection;
+use smol_str::SmolStr;
+
+use super::oneway_notices::OnewayNotices;
 
 /// How often [`RefusedOneways::report_counts`] is to be called.
 pub(crate) const COUNTING: Duration = Duration::from_secs(10);
@@ -19,11 +26,30 @@ const MAX_CHARS: usize = 300;
 /// Topic and response code.
 type Kind = (String, i32);
 
+/// Who has made a one-way send, and to which topic. The store may still refuse it after its frame is gone.
+#[derive(Debug)]
+pub(super) struct OnewaySend {
+    group: SmolStr,
+    topic: SmolStr,
+    /// Apache's clients do not know the notices.
+    takes_notices: bool,
+}
+
+impl OnewaySend {
+    /// It is the `last` one again if it has the same sender and topic.
+    pub(super) fn of(request: &Command<'_>, group: &str, topic: &str, last: Option<&Arc<Self>>) -> Arc<Self> {
+        let takes_notices = request.language == language_code::NODE_JS;
+        last.filter(|last| last.group == group && last.topic == topic && last.takes_notices == takes_notices)
+            .map_or_else(|| Arc::new(Self { group: group.into(), topic: topic.into(), takes_notices }), Arc::clone)
+    }
+}
+
 /// Recent rejections that are not reported yet, by kind.
 #[derive(Debug)]
 pub(crate) struct RefusedOneways {
     events: EventSink,
     kinds: Mutex<HashMap<Kind, Unreported>>,
+    pub(super) notices: Arc<OnewayNotices>,
 }
 
 #[derive(Debug)]
@@ -33,19 +59,33 @@ struct Unreported {
 }
 
 impl RefusedOneways {
-    pub(crate) fn new(events: EventSink) -> Self {
-        Self { events, kinds: Mutex::default() }
+    pub(crate) fn new(core: &Core) -> Self {
+        let config = core.config();
+        let notices = OnewayNotices::new(config.broker_name.clone(), core.connection_clock());
+        Self { events: config.events.clone(), kinds: Mutex::default(), notices }
     }
 
     /// Records a refused request.
-    pub(crate) fn note_request(&self, request: &Command<'_>, refusal: &Refusal) {
+    pub(super) fn note_request(&self, client: &Arc<Connection>, request: &Command<'_>, refusal: &Refusal) {
         // The first field is the topic of a send (`SendMessageRequestHeaderV2.java`), the last that of a send-back.
-        let topic = ["b", "topic", "originTopic"].iter().find_map(|name| request.ext.get(name));
-        self.note(topic.unwrap_or_default(), refusal);
+        let topic = ["b", "topic", "originTopic"].iter().find_map(|name| request.ext.get(name)).unwrap_or_default();
+        // These are the sends that this package's client can make one-way.
+        if !matches!(request.code, SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE | SEND_REPLY_MESSAGE_V2) {
+            return self.log(topic, refusal);
+        }
+        let group = request.ext.get("a").unwrap_or_default();
+        self.note_send(client, &OnewaySend::of(request, group, topic, None), refusal);
     }
 
-    /// The same by topic.
-    pub(crate) fn note(&self, topic: &str, refusal: &Refusal) {
+    /// Records a refused send.
+    pub(super) fn note_send(&self, client: &Arc<Connection>, send: &OnewaySend, refusal: &Refusal) {
+        self.log(&send.topic, refusal);
+        if send.takes_notices {
+            self.notices.note(client, one_line(&send.group), one_line(&send.topic), refusal);
+        }
+    }
+
+    fn log(&self, topic: &str, refusal: &Refusal) {
         let mut kinds = self.kinds.lock();
         let mut kind = (one_line(topic), refusal.code);
         if kinds.len() >= MAX_KINDS && !kinds.contains_key(&kind) {

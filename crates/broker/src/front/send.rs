@@ -24,6 +24,7 @@ use rocketmq_remoting::reply::{Handled, Responder, answer, field, header};
 use super::addressee;
 use super::context::{Call, Front, PendingSend, ReplyTo, Session};
 use super::deferred::{acknowledge, acknowledge_at, send_when_acknowledged};
+use super::oneways::OnewaySend;
 use super::send_reply::Replies;
 use super::session_quotas::amounts_of;
 
@@ -101,7 +102,7 @@ impl<'a> Source<'a> {
     pub(super) fn of(call: &Call<'a>, group: &'a str, producer_id: Option<&'a str>) -> Self {
         let Call { front, session, request, user, .. } = call;
         let is_oneway = request.is_oneway();
-        // A one-way sender would learn neither of a wait nor of a refusal.
+        // A one-way sender would not learn of a wait, and repeats nothing.
         let producer_id = if is_oneway { None } else { producer_id };
         Self {
             user: user.map(|user| user.name()),
@@ -124,7 +125,7 @@ impl<'a> Source<'a> {
     #[inline(always)]
     pub(super) fn add_send(
         &self,
-        Call { front, core, connection, session, .. }: &mut Call<'_>,
+        Call { front, core, connection, session, request, .. }: &mut Call<'_>,
         quotas: Option<&SendQuotas>,
         (code, header, body): (i32, &SendMessageRequestHeaderV2<'_>, &[u8]),
         to: ReplyTo,
@@ -151,7 +152,9 @@ impl<'a> Source<'a> {
             Some(quotas) => (quotas.charge(amounts_of(&send)), Waits::default()),
             None => (None, Waits::default()),
         };
-        session.pending_sends.push(PendingSend { to, is_oneway, added, due, waits });
+        let last = || session.pending_sends.last()?.oneway.as_ref();
+        let oneway = is_oneway.then(|| OnewaySend::of(request, self.group, send.topic, last()));
+        session.pending_sends.push(PendingSend { to, oneway, added, due, waits });
         Ok(())
     }
 }
@@ -175,16 +178,16 @@ pub(super) fn store_batch(
     let mut at_once = Replies::after(std::mem::take(out));
     let mut deferred: BTreeMap<(Ticket, Option<Duration>), Replies> = BTreeMap::new();
     for send in &session.pending_sends {
-        match &stored {
-            Ok(_) if send.is_oneway => {}
-            Ok(ticket) => {
+        match (&stored, &send.oneway) {
+            (Ok(_), Some(_)) => {}
+            (Ok(ticket), None) => {
                 let ticket = send.added.ticket(*ticket);
                 let is_ready = ticket.is_ready() && send.due.is_none();
                 let replies = if is_ready { &mut at_once } else { deferred.entry((ticket, send.due)).or_default() };
                 replies.stored(core, &config, batch, send);
             }
-            Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
-            Err(refusal) => at_once.refused(core, &config, refusal, send.to),
+            (Err(refusal), Some(oneway)) => front.refused_oneways.note_send(connection, oneway, refusal),
+            (Err(refusal), None) => at_once.refused(core, &config, refusal, send.to),
         }
     }
     session.pending_sends.clear();

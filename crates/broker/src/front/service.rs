@@ -9,7 +9,7 @@ use rocketmq_broker_core::ops::backlog::would_block;
 use rocketmq_broker_core::ops::clients::heartbeat::forget_clients;
 use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_broker_core::ops::traffic::{self, RequestTimer};
-use rocketmq_codec::{Command, request_code};
+use rocketmq_codec::{Command, language_code, request_code};
 use rocketmq_env::sleep_until;
 use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Identity, Service, coalescing};
 
@@ -82,6 +82,14 @@ impl Service for Front {
                 burst.defer(sleep_until(core.connection_clock(), until));
                 break;
             }
+            if is_leaving_producer(request) {
+                self.refused_oneways.notices.flush(connection);
+                // The master may have refused what was forwarded to it, so the response has to follow its notices.
+                if session.link.as_ref().is_some_and(|link| link.push(request, burst.last_frame()).is_ok()) {
+                    burst.reply.truncate(before);
+                    handled = Ok(());
+                }
+            }
             if handled.is_err() || request.is_oneway() {
                 burst.reply.truncate(before);
             }
@@ -92,7 +100,7 @@ impl Service for Front {
             if let Err(refusal) = &handled {
                 tracing::debug!(request = request.code, peer = %connection.peer(), code = refusal.code, "request refused");
                 if request.is_oneway() {
-                    self.refused_oneways.note_request(request, refusal);
+                    self.refused_oneways.note_request(connection, request, refusal);
                 } else if is_send {
                     refuse_send(core, connection, session, refusal, ReplyTo::of(request), burst.reply);
                 } else {
@@ -167,4 +175,12 @@ impl Service for Front {
                 .emit(BrokerEvent::ConnectionRefused { peer: peer.to_string(), cause: reason.to_owned() });
         }
     }
+}
+
+/// Whether a producer of this package's client unregisters. After the response it takes no more notices.
+#[inline]
+fn is_leaving_producer(request: &Command<'_>) -> bool {
+    request.code == request_code::UNREGISTER_CLIENT
+        && request.language == language_code::NODE_JS
+        && request.ext.get("producerGroup").is_some()
 }

@@ -51,7 +51,7 @@ impl SessionQuotas {
         checked
     }
 
-    /// Whether a one-way send is served now. It has no response to delay, and its sender would not learn of a refusal. So it waits
+    /// Whether a one-way send is served now. It has no response to delay, and its sender would not repeat it after a refusal. So it waits
     /// unread, which slows the sender through its socket.
     pub(super) fn admit_oneway(
         &mut self,

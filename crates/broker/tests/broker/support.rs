@@ -156,6 +156,7 @@ pub struct Peer {
     next_opaque: i32,
     pub signer: Option<Signer>,
     pub serialize_type: SerializeType,
+    pub language: u8,
 }
 
 impl Peer {
@@ -166,7 +167,8 @@ impl Peer {
     pub fn over(stream: TcpStream) -> Self {
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        Self { stream, input: Vec::new(), next_opaque: 0, signer: None, serialize_type: SerializeType::Json }
+        let (serialize_type, language) = (SerializeType::Json, rocketmq_codec::language_code::JAVA);
+        Self { stream, input: Vec::new(), next_opaque: 0, signer: None, serialize_type, language }
     }
 
     /// A request frame with the next opaque.
@@ -183,7 +185,7 @@ impl Peer {
     fn frame_with(&mut self, flag: i32, code: i32, fields: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
         self.next_opaque += 1;
-        let head = Head { flag, ..Head::request(code, self.next_opaque) };
+        let head = Head { flag, language: self.language, ..Head::request(code, self.next_opaque) };
         let mut frame = FrameWriter::begin(&mut out, self.serialize_type, head);
         if let Some(signer) = &self.signer {
             frame.sign_with(signer);

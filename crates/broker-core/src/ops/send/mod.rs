@@ -221,14 +221,6 @@ impl SendBatch {
         }
     }
 
-    /// The topic that a send is stored in.
-    pub fn topic(&self, send: &AddedSend) -> String {
-        match self.batch.fate(send.messages.start) {
-            Fate::Kept(index) => self.batch.records.topic(index),
-            Fate::Duplicate(duplicate) => duplicate.first.topic.clone(),
-        }
-    }
-
     /// Forgets the sends.
     pub fn clear(&mut self) {
         debug_assert!(self.claims.as_ref().and_then(Claims::term).is_none(), "storing a batch ends its claims");
