@@ -34,7 +34,7 @@ impl RemotingChannel {
     }
 
     /// `None` for a channel of another front end.
-    pub(super) fn connection_of(channel: &dyn ClientChannel) -> Option<&Connection> {
+    pub(super) fn connection_of(channel: &dyn ClientChannel) -> Option<&Arc<Connection>> {
         Some(&(channel as &dyn std::any::Any).downcast_ref::<Self>()?.connection)
     }
 

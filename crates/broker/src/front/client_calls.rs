@@ -2,7 +2,10 @@
 //! response; no thread blocks.
 
 use std::collections::HashMap;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -97,12 +100,16 @@ pub(crate) struct ClientCall {
 impl ClientCall {
     /// Waits for the response.
     pub(crate) async fn answer(mut self) -> Result<ClientResponse, CallError> {
-        tokio::select! {
-            // A response that has arrived wins over the timeout, however late this is polled.
-            biased;
-            answer = &mut self.answer => answer.map_err(|_dropped| CallError::Disconnected),
-            () = &mut self.timeout => Err(CallError::TimedOut(self.limit)),
+        poll_fn(|context| self.poll_answer(context)).await
+    }
+
+    /// As [`answer`](Self::answer), for a task that waits for many calls.
+    pub(crate) fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Result<ClientResponse, CallError>> {
+        // A response that has arrived wins over the timeout, however late this is polled.
+        if let Poll::Ready(answer) = Pin::new(&mut self.answer).poll(context) {
+            return Poll::Ready(answer.map_err(|_dropped| CallError::Disconnected));
         }
+        Pin::new(&mut self.timeout).poll(context).map(|()| Err(CallError::TimedOut(self.limit)))
     }
 }
 
@@ -137,7 +144,7 @@ impl ClientCalls {
         }
         let timeout = sleep(&self.clock, limit);
         let call = ClientCall { calls: Arc::clone(self), opaque, answer, limit, timeout };
-        connection.send(&request);
+        connection.send_coalesced(&request);
         // If the connection closed before the call was registered, no disconnect will fail it.
         if client.is_open() { Ok(call) } else { Err(CallError::Disconnected) }
     }

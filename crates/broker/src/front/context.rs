@@ -10,6 +10,7 @@ use rocketmq_auth::{AccessControl, AuditLine, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::offload::Lane;
+use rocketmq_broker_core::ops::send::reply::AddedReply;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::ops::traffic::Served;
 use rocketmq_codec::{Command, SerializeType, Waits, request_code};
@@ -18,7 +19,7 @@ use smol_str::SmolStr;
 use tokio::sync::{Notify, Semaphore};
 
 use super::channel::RemotingChannel;
-use super::client_calls::ClientCalls;
+use super::client_calls::{ClientCall, ClientCalls};
 use super::link::Link;
 use super::oneways::{OnewaySend, RefusedOneways};
 use super::session_quotas::{SessionQuotas, SlowedOneways};
@@ -178,6 +179,7 @@ pub(crate) struct Session {
     /// The sends of the current read, and how to respond to each.
     pub(super) batch: SendBatch,
     pub(super) pending_sends: Vec<PendingSend>,
+    pub(super) pending_replies: Vec<PendingReply>,
     /// The acks of lite topics in the current read. Each is a request, and those of a group share one append.
     pub(super) pending_acks: Vec<PendingAcks>,
     /// The current request has done a part of its work, and comes again after the other connections had their turn.
@@ -201,15 +203,23 @@ pub(crate) struct Session {
 
 /// A send whose response waits for the batch to be stored.
 #[derive(Debug)]
-pub(super) struct PendingSend {
+pub(super) struct PendingSend<Added = AddedSend> {
     pub(super) to: ReplyTo,
     /// Set if it gets no response.
     pub(super) oneway: Option<Arc<OnewaySend>>,
-    pub(super) added: AddedSend,
+    pub(super) added: Added,
     /// When a rate allows the response.
     pub(super) due: Option<Duration>,
     /// What a client that obeys waits gets instead of a delay.
     pub(super) waits: Waits,
+}
+
+/// A reply whose response waits for its record, and for the answer of its requester.
+#[derive(Debug)]
+pub(super) struct PendingReply {
+    pub(super) send: PendingSend<AddedReply>,
+    /// The requester's client id and the call to it, or why there is none.
+    pub(super) push: Result<(String, ClientCall), String>,
 }
 
 /// Acks of a lite group that are applied, and whose responses wait for their record.

@@ -1,75 +1,109 @@
 //! Replies to requests: 324 and 325 (`broker/processor/ReplyMessageProcessor.java`). The requester is a producer's
 //! client, and gets the reply through its connection (326).
 
+use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::clients::producer;
-use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas, Sender};
 use rocketmq_broker_core::ops::send::SendRequest;
-use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader};
-use rocketmq_codec::message::message_id::offset_id;
+use rocketmq_broker_core::ops::tickets::Ticket;
+use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeaderV2};
 use rocketmq_codec::message::{HostAddr, properties};
-use rocketmq_codec::{request_code, response_code};
-use rocketmq_remoting::reply::{Handled, Responder};
+use rocketmq_codec::{Refusal, request_code, response_code};
+use rocketmq_remoting::Connection;
 use rocketmq_remoting::task::spawn;
 
 use super::client_calls::{CALL_TIMEOUT, ClientCall};
-use super::context::{Call, Front};
+use super::context::{Front, PendingReply, Session};
 use super::deferred::send_when_acknowledged;
-use super::send::{send_header, send_request};
-use super::send_reply::write_broker_fields;
+use super::oneways::RefusedOneways;
+use super::send_reply::Replies;
 
-/// Stores a reply and forwards it to the waiting client. The replier gets its response once that client has
-/// acknowledged it.
-pub(super) fn send_reply_message(Call { front, core, connection, session, request, .. }: Call<'_>) -> Handled {
-    let header = send_header(request)?;
-    let mut reply = send_request(&header, request.body, connection);
-    reply.options.account = session.quotas.account.as_ref();
-    let sender =
-        Sender { account: reply.options.account, peer: reply.peer, group: &header.producer_group, is_oneway: false };
-    let quotas = SendQuotas::of(core, &sender, reply.topic, None);
-    let amounts = Amounts { messages: 1, bytes: reply.body.len() + reply.properties.len() };
-    quotas.iter().try_for_each(|quotas| quotas.check(core, Some(amounts)))?;
-    let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
-    let due = quotas.and_then(|quotas| quotas.charge(amounts));
-    let pushed = push_reply(front, &header, &reply);
-    let (responder, core, connection) = (Responder::of(connection, request), Arc::clone(core), Arc::clone(connection));
-    // Requests are served on an event loop, so a runtime is available.
-    spawn(async move {
-        let refusal = match pushed {
-            Ok((client_id, call)) => match call.answer().await {
-                Ok(answer) if answer.code == response_code::SUCCESS => None,
-                Ok(answer) => Some(failed(&client_id, answer.remark.unwrap_or_default())),
-                Err(error) => Some(failed(&client_id, error)),
-            },
-            Err(remark) => Some(remark),
-        };
-        let code = if refusal.is_none() { response_code::SUCCESS } else { response_code::SYSTEM_ERROR };
-        let msg_id = stored.map(|(at, _)| offset_id(&core.advertised().store_host, at.physical_offset));
-        let frame = responder.frame(code, refusal.as_deref(), |frame| {
-            frame.header(&SendMessageResponseHeader {
-                msg_id: msg_id.as_deref().unwrap_or("0").into(),
-                queue_id,
-                queue_offset: stored.map_or(0, |(at, _)| at.queue_offset),
-                transaction_id: None,
-                batch_uniq_id: None,
-                positions: None,
-                recall_handle: None,
-            });
-            write_broker_fields(&core.config(), frame);
-        });
-        if refusal.is_none() && !responder.is_oneway() {
-            let ticket = stored.map(|(_, ticket)| ticket).unwrap_or_default();
-            send_when_acknowledged(&core, &connection, (ticket, due), frame);
-        } else {
-            responder.send(&frame);
-        }
+/// A task looks at all its replies whenever one is answered.
+const REPLIES_PER_TASK: usize = 128;
+
+/// A reply that waits for its requester's answer.
+struct Unanswered {
+    reply: PendingReply,
+    /// In its queue and in the log, if it is stored.
+    offsets: Option<(i64, i64)>,
+    ticket: Ticket,
+}
+
+/// Replies of one connection. Those that are answered together get their responses together, and none waits for
+/// another.
+struct Answers {
+    core: Arc<Core>,
+    refused_oneways: Arc<RefusedOneways>,
+    replier: Arc<Connection>,
+    unanswered: Vec<Unanswered>,
+}
+
+/// Stores the session's replies. The replier gets the response to each once its requester has acknowledged it.
+#[inline]
+pub(super) fn store_replies(front: &Front, connection: &Arc<Connection>, session: &mut Session) {
+    if session.pending_replies.is_empty() {
+        return;
+    }
+    let stored = session.batch.store_replies(&front.core);
+    let mut replies = session.pending_replies.drain(..).map(|reply| {
+        let (at, ticket) = stored.of(&reply.send.added).unzip();
+        let offsets = at.map(|at| (at.queue_offset, at.physical_offset));
+        Unanswered { reply, offsets, ticket: ticket.unwrap_or_default() }
     });
-    Ok(())
+    while replies.len() > 0 {
+        let mut answers = Answers {
+            core: Arc::clone(&front.core),
+            refused_oneways: Arc::clone(&front.refused_oneways),
+            replier: Arc::clone(connection),
+            unanswered: replies.by_ref().take(REPLIES_PER_TASK).collect(),
+        };
+        spawn(poll_fn(move |context| answers.poll(context)));
+    }
+}
+
+impl Answers {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let Self { core, refused_oneways, replier, unanswered } = self;
+        let config = core.config();
+        let mut responses: BTreeMap<_, Replies> = BTreeMap::new();
+        unanswered.retain_mut(|Unanswered { reply: PendingReply { send, push }, offsets, ticket }| {
+            let Poll::Ready(failure) = poll_failure(push, context) else { return true };
+            match (&send.oneway, failure.map(Refusal::system_error)) {
+                (Some(_), None) => {}
+                (Some(oneway), Some(refusal)) => refused_oneways.note_send(replier, oneway, &refusal),
+                (None, refusal) => {
+                    let when = if refusal.is_none() { (*ticket, send.due) } else { Default::default() };
+                    let failure = refusal.as_ref().map(|refusal| &*refusal.remark);
+                    responses.entry(when).or_default().pushed(core, &config, send, *offsets, failure);
+                }
+            }
+            false
+        });
+        for (when, responses) in responses {
+            send_when_acknowledged(core, replier, when, responses.into_frames(core, &config));
+        }
+        if unanswered.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+/// Why a reply has not reached its requester, or `None` once it has.
+fn poll_failure(push: &mut Result<(String, ClientCall), String>, context: &mut Context<'_>) -> Poll<Option<String>> {
+    Poll::Ready(match push {
+        Ok((client_id, call)) => match ready!(call.poll_answer(context)) {
+            Ok(answer) if answer.code == response_code::SUCCESS => None,
+            Ok(answer) => Some(failed(client_id, answer.remark.unwrap_or_default())),
+            Err(error) => Some(failed(client_id, error)),
+        },
+        Err(remark) => Some(std::mem::take(remark)),
+    })
 }
 
 /// Sends a reply to the client that it names; the error is returned to the replier (`#pushReplyMessage`).
-fn push_reply(
+pub(super) fn push_reply(
     Front { core, client_calls, .. }: &Front,
     header: &SendMessageRequestHeaderV2<'_>,
     SendRequest { body, peer, .. }: &SendRequest<'_>,

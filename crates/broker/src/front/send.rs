@@ -1,4 +1,4 @@
-//! Requests that store messages: 10, 310 and 320, which are batched per socket read, and 36, 37, 323 and 370.
+//! Requests that store messages: 10, 310, 320, 324 and 325, which are batched per socket read, and 36, 37, 323 and 370.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,9 +22,10 @@ use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, answer, field, header};
 
 use super::addressee;
-use super::context::{Call, Front, PendingSend, ReplyTo, Session};
+use super::context::{Call, Front, PendingReply, PendingSend, ReplyTo, Session};
 use super::deferred::{acknowledge, acknowledge_at, send_when_acknowledged};
 use super::oneways::OnewaySend;
+use super::reply_message::{push_reply, store_replies};
 use super::send_reply::Replies;
 use super::session_quotas::amounts_of;
 
@@ -44,7 +45,7 @@ pub(super) fn send_header<'a>(request: &'a Command<'_>) -> Result<SendMessageReq
 }
 
 #[inline]
-pub(super) fn send_request<'a>(
+fn send_request<'a>(
     header: &'a SendMessageRequestHeaderV2<'_>,
     body: &'a [u8],
     connection: &Connection,
@@ -77,6 +78,7 @@ pub(super) fn send_message(mut call: Call<'_>) -> Handled {
     let header = send_header(request)?;
     addressee::check(&call, header.broker_name.as_deref(), header.store_id.as_deref())?;
     if let Some(age_ms) = header.retry_age
+        && !is_reply(request.code)
         && !prepare_retry(call.core, age_ms.unsigned_abs())?
     {
         call.session.is_unfinished = true;
@@ -85,6 +87,10 @@ pub(super) fn send_message(mut call: Call<'_>) -> Handled {
     let source = Source::of(&call, &header.producer_group, header.producer_id.as_deref());
     let quotas = source.quotas(&call, &header.topic);
     source.add_send(&mut call, quotas.as_ref(), (request.code, &header, request.body), ReplyTo::of(request))
+}
+
+fn is_reply(code: i32) -> bool {
+    matches!(code, request_code::SEND_REPLY_MESSAGE | request_code::SEND_REPLY_MESSAGE_V2)
 }
 
 /// Where the sends of one request come from.
@@ -132,6 +138,8 @@ impl<'a> Source<'a> {
     ) -> Handled {
         let Self { user, is_oneway, producer_id, .. } = *self;
         let mut send = send_request(header, body, connection);
+        // A reply is one message, whatever its header says.
+        send.options.is_batch &= !is_reply(code);
         send.options.skips_committed = code == request_code::SEND_MESSAGE_ONCE;
         send.options.is_ordinary_user = self.is_ordinary_user;
         send.options.account = self.account.as_ref();
@@ -146,16 +154,29 @@ impl<'a> Source<'a> {
         {
             return Ok(());
         }
-        let added = session.batch.add(core, &send)?;
-        let (due, waits) = match quotas {
-            Some(quotas) if obeys_waits => (None, quotas.charge_with_waits(amounts_of(&send))),
-            Some(quotas) => (quotas.charge(amounts_of(&send)), Waits::default()),
-            None => (None, Waits::default()),
-        };
         let last = || session.pending_sends.last()?.oneway.as_ref();
         let oneway = is_oneway.then(|| OnewaySend::of(request, self.group, send.topic, last()));
+        if is_reply(code) {
+            let added = session.batch.add_reply(core, &send)?;
+            let (due, waits) = charge(quotas, &send, obeys_waits);
+            let push = push_reply(front, header, &send);
+            session.pending_replies.push(PendingReply { send: PendingSend { to, oneway, added, due, waits }, push });
+            return Ok(());
+        }
+        let added = session.batch.add(core, &send)?;
+        let (due, waits) = charge(quotas, &send, obeys_waits);
         session.pending_sends.push(PendingSend { to, oneway, added, due, waits });
         Ok(())
+    }
+}
+
+/// Counts an accepted send for its quotas. Returns when to respond, or else the waits for its sender.
+#[inline]
+fn charge(quotas: Option<&SendQuotas>, send: &SendRequest<'_>, obeys_waits: bool) -> (Option<Duration>, Waits) {
+    match quotas {
+        Some(quotas) if obeys_waits => (None, quotas.charge_with_waits(amounts_of(send))),
+        Some(quotas) => (quotas.charge(amounts_of(send)), Waits::default()),
+        None => (None, Waits::default()),
     }
 }
 
@@ -167,6 +188,7 @@ pub(super) fn store_batch(
     session: &mut Session,
     out: &mut Vec<u8>,
 ) -> bool {
+    store_replies(front, connection, session);
     if session.pending_sends.is_empty() {
         return true;
     }

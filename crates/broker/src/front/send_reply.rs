@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::quotas::sends::delay;
+use rocketmq_broker_core::ops::send::reply::AddedReply;
 use rocketmq_broker_core::ops::send::{AddedSend, Duplicate, Receipt, SendBatch};
 use rocketmq_codec::header::SendMessageResponseHeader;
 use rocketmq_codec::message::message_id::offset_id;
@@ -39,13 +40,6 @@ impl Replies {
             self.close(core, config);
             return write_send_reply(core, config, batch, send, has_duplicate, &mut self.frames);
         };
-        // A response's wait for the topic applies to each of its entries, whose topics may differ.
-        if self.open.is_none_or(|open| open.opaque != to.opaque) || waits.topic_ms != self.waits.topic_ms {
-            self.close(core, config);
-            self.open = Some(ReplyTo { entry: None, ..*to });
-            self.waits = *waits;
-        }
-        self.waits.user_ms = self.waits.user_ms.max(waits.user_ms);
         let Receipt { queue_id, recall_handle, .. } = batch.receipt(core, added);
         let stored = Stored {
             entry,
@@ -54,6 +48,51 @@ impl Replies {
             physical_offset: outcome.physical_offset,
             recall_handle: recall_handle.as_deref(),
         };
+        self.compact(core, config, *to, *waits, &stored);
+    }
+
+    /// The response to the reply of a request, with its offsets in the queue and in the log if it is stored.
+    pub(super) fn pushed(
+        &mut self,
+        core: &Core,
+        config: &BrokerConfig,
+        PendingSend { to, added, waits, .. }: &PendingSend<AddedReply>,
+        offsets: Option<(i64, i64)>,
+        failure: Option<&str>,
+    ) {
+        let queue_id = added.queue_id;
+        if let (Some(entry), Some((queue_offset, physical_offset)), None) = (to.entry, offsets, failure) {
+            let stored = Stored { entry, queue_id, queue_offset, physical_offset, recall_handle: None };
+            return self.compact(core, config, *to, *waits, &stored);
+        }
+        self.close(core, config);
+        let code = if failure.is_none() { response_code::SUCCESS } else { response_code::SYSTEM_ERROR };
+        let msg_id = offsets.map(|(_, physical_offset)| offset_id(&core.advertised().store_host, physical_offset));
+        let mut frame = begin_reply(*to, code, failure, &mut self.frames);
+        frame.header(&SendMessageResponseHeader {
+            msg_id: msg_id.as_deref().unwrap_or("0").into(),
+            queue_id,
+            queue_offset: offsets.map_or(0, |(queue_offset, _)| queue_offset),
+            transaction_id: None,
+            batch_uniq_id: None,
+            positions: None,
+            recall_handle: None,
+        });
+        waits.write(&mut frame);
+        write_broker_fields(config, &mut frame);
+        // A failure quotes only the beginning of its requester's remark, so this cannot fail.
+        let _ = frame.finish();
+    }
+
+    #[inline]
+    fn compact(&mut self, core: &Core, config: &BrokerConfig, to: ReplyTo, waits: Waits, stored: &Stored<'_>) {
+        // A response's wait for the topic applies to each of its entries, whose topics may differ.
+        if self.open.is_none_or(|open| open.opaque != to.opaque) || waits.topic_ms != self.waits.topic_ms {
+            self.close(core, config);
+            self.open = Some(ReplyTo { entry: None, ..to });
+            self.waits = waits;
+        }
+        self.waits.user_ms = self.waits.user_ms.max(waits.user_ms);
         stored.append(&mut self.records);
     }
 
@@ -173,7 +212,7 @@ pub(super) fn write_send_refusal(config: &BrokerConfig, refusal: &Refusal, to: R
     let _ = frame.finish();
 }
 
-pub(super) fn write_broker_fields(config: &BrokerConfig, frame: &mut FrameWriter<'_>) {
+fn write_broker_fields(config: &BrokerConfig, frame: &mut FrameWriter<'_>) {
     frame.ext_str("MSG_REGION", &config.region_id);
     frame.ext_bool("TRACE_ON", config.trace_on);
 }

@@ -20,15 +20,14 @@ use super::drain::note_client;
 use super::forward::{Forwarding, Routing, routing};
 use super::gate::admit;
 use super::pop_ack::record_acks;
+use super::reply_message::store_replies;
 use super::send::store_batch;
 use super::send_reply::refuse_send;
 use super::served::served;
 use super::table::{Class, row_of};
 
-impl Service for Front {
-    type Session = Session;
-
-    fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
+impl Front {
+    fn serve_burst(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
         let core = &self.core;
         let timer = RequestTimer::start(core);
         session.is_measured = timer.is_some();
@@ -112,6 +111,7 @@ impl Service for Front {
             }
         }
         record_acks(core, connection, session, burst.reply);
+        store_replies(self, connection, session);
         if blocked.is_some() || !store_batch(self, connection, session, burst.reply) {
             burst.wait_for(serve_in_order(self, connection, session, blocked));
         }
@@ -119,6 +119,15 @@ impl Service for Front {
             timer.record(&session.served);
             session.served.clear();
         }
+    }
+}
+
+impl Service for Front {
+    type Session = Session;
+
+    fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
+        // The replies of a burst reach each requester with one write.
+        coalescing(|| self.serve_burst(connection, session, burst));
     }
 
     fn after_burst(&self, _: &Arc<Connection>, session: &mut Session) {

@@ -21,8 +21,7 @@ use super::super_users::{Guard, may_back_up, may_change_cluster, may_copy_messag
 use super::{
     admin_groups, admin_offsets, admin_quotas, admin_retention, admin_schedules, admin_settings, admin_stats,
     admin_topics, admin_users, backup, call_consumer, clients, cluster_state, consume_stats, forward, lite,
-    message_state, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication, reply_message, send,
-    state_copies,
+    message_state, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication, send, state_copies,
 };
 
 /// How the gate and the batching treat a request.
@@ -237,8 +236,8 @@ fn row_of_code(code: i32) -> Option<Row> {
         }
         RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message).on(recall),
         END_TRANSACTION => row(Data, PUB, &[RecordAt("commitLogOffset")], send::end_transaction),
-        SEND_REPLY_MESSAGE => row(Data, PUB, &[TOPIC], reply_message::send_reply_message),
-        SEND_REPLY_MESSAGE_V2 => row(Data, PUB, &[Topic("b")], reply_message::send_reply_message),
+        SEND_REPLY_MESSAGE => row(Send, PUB, &[TOPIC], send::send_message),
+        SEND_REPLY_MESSAGE_V2 => row(Send, PUB, &[Topic("b")], send::send_message),
         QUERY_CONSUMER_OFFSET => {
             row(Control, SUB.or(GET), &[TOPIC, CONSUMERS], offsets::query_consumer_offset).needing_role()
         }

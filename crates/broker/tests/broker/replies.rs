@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::support::{Peer, Received, TestBroker, send_fields};
 use rocketmq_codec::message::properties;
+use rocketmq_codec::message::sends::{ENTRY_FIELD, Entry, Stored};
 use rocketmq_codec::{request_code, response_code};
 use rocketmq_env::VirtualClock;
 
@@ -126,4 +127,38 @@ fn a_client_with_several_producers_gets_replies_until_the_last_of_them_leaves() 
     replier.write(&frame);
     assert!(replier.receive().remark.contains("channel of <c1> not found"));
     assert_eq!(stored_replies(&mut replier).len(), 2, "stored whether it arrives or not");
+}
+
+#[test]
+fn replies_share_a_frame_with_sends_and_none_waits_for_the_requester_of_another() {
+    let server = TestBroker::start();
+    let (mut slow, mut quick, mut replier) = (server.connect(), server.connect(), server.connect());
+    assert_eq!(slow.heartbeat("slow", "CG", "T").field("sharesReplies"), "true");
+    quick.heartbeat("quick", "CG2", "T");
+    assert_eq!(replier.send("T", 0, b"first", "").code, response_code::SUCCESS);
+    let mut body = Vec::new();
+    for client_id in ["slow", "quick", "gone"] {
+        let properties = format!("MSG_TYPE\u{1}reply\u{2}REPLY_TO_CLIENT\u{1}{client_id}\u{2}").into();
+        Entry { topic: REPLY_TOPIC.into(), is_reply: true, body: b"pong", properties, ..Entry::default() }
+            .append(&mut body);
+    }
+    Entry { topic: "T".into(), body: b"plain", ..Entry::default() }.append(&mut body);
+    let frame = replier.frame(request_code::SEND_MESSAGES, &[("a", "PG"), ("c", "TBW102")], &body);
+    replier.write(&frame);
+    let stored = |response: Received| -> Vec<_> {
+        Stored::all(&response.body).flatten().map(|stored| (stored.entry, stored.queue_offset)).collect()
+    };
+
+    let mut responses = [replier.receive(), replier.receive()];
+    responses.sort_by_key(|response| response.code);
+    let [plain, gone] = responses;
+    assert_eq!(stored(plain), [(3, 1)]);
+    assert_eq!((gone.code, gone.field(ENTRY_FIELD)), (response_code::SYSTEM_ERROR, "2"));
+    assert!(gone.remark.contains("channel of <gone> not found"), "{gone:?}");
+    for (requester, expected) in [(&mut quick, (1, 1)), (&mut slow, (0, 0))] {
+        let push = receive_push(requester);
+        requester.answer(&push, response_code::SUCCESS, &[], &[]);
+        assert_eq!(stored(replier.receive()), [expected]);
+    }
+    assert_eq!(stored_replies(&mut replier), [b"pong"; 3]);
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! request body    u32 entry bytes | i32 queueId | i32 sysFlag | i32 flag | i32 series, or 0 | i64 bornTimestamp
-//!                 u32 body bytes | u8 kind (1 batch, 2 once) | u8 topic bytes | topic | body | properties
+//!                 u32 body bytes | u8 kind (1 batch, 2 once, 8 reply) | u8 topic bytes | topic | body | properties
 //! response body   u16 entry | i32 queueId | i64 queueOffset | i64 commit log offset | u16 handle bytes | recall handle
 //! ```
 //!
@@ -15,7 +15,7 @@ use super::sys_flag::{COMPRESSED, COMPRESSION_TYPE_MASK};
 use crate::bytes::{Reader, text};
 use crate::compression::{CompressionError, from_sys_flag, with_compressed};
 use crate::header::{SendMessageRequestHeaderV2, SendMessagesRequestHeader};
-use crate::request_code::{SEND_BATCH_MESSAGE, SEND_MESSAGE_ONCE, SEND_MESSAGE_V2};
+use crate::request_code::{SEND_BATCH_MESSAGE, SEND_MESSAGE_ONCE, SEND_MESSAGE_V2, SEND_REPLY_MESSAGE_V2};
 
 /// The most sends in one request.
 pub const MAX_ENTRIES: usize = 1_024;
@@ -33,6 +33,8 @@ const FIXED_BYTES: usize = 34;
 const KIND_BATCH: u8 = 1;
 const KIND_ONCE: u8 = 2;
 const KIND_TO_COMPRESS: u8 = 4;
+const KIND_REPLY: u8 = 8;
+const WIRE_KINDS: u8 = KIND_BATCH | KIND_ONCE | KIND_REPLY;
 
 /// A body that is not a sequence of entries.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -64,6 +66,8 @@ pub struct Entry<'a> {
     pub is_batch: bool,
     /// Whether it has deduplication ids, and stands for SEND_MESSAGE_ONCE.
     pub is_once: bool,
+    /// Whether it is the reply to a request, and stands for SEND_REPLY_MESSAGE_V2.
+    pub is_reply: bool,
     /// The body.
     pub body: &'a [u8],
     /// The property string.
@@ -74,10 +78,11 @@ impl Entry<'_> {
     /// The code of the request that sends it alone.
     #[inline]
     pub fn request_code(&self) -> i32 {
-        match (self.is_once, self.is_batch) {
-            (true, _) => SEND_MESSAGE_ONCE,
-            (false, true) => SEND_BATCH_MESSAGE,
-            (false, false) => SEND_MESSAGE_V2,
+        match self {
+            Self { is_once: true, .. } => SEND_MESSAGE_ONCE,
+            Self { is_reply: true, .. } => SEND_REPLY_MESSAGE_V2,
+            Self { is_batch: true, .. } => SEND_BATCH_MESSAGE,
+            _ => SEND_MESSAGE_V2,
         }
     }
 
@@ -110,7 +115,8 @@ impl Entry<'_> {
     /// Appends it to a request body. Its topic must have at most 255 bytes.
     pub fn append(&self, out: &mut Vec<u8>) {
         let bytes = FIXED_BYTES + self.topic.len() + self.body.len() + self.properties.len();
-        let kind = if self.is_batch { KIND_BATCH } else { 0 } | if self.is_once { KIND_ONCE } else { 0 };
+        let bit = |is_set, kind| if is_set { kind } else { 0 };
+        let kind = bit(self.is_batch, KIND_BATCH) | bit(self.is_once, KIND_ONCE) | bit(self.is_reply, KIND_REPLY);
         for number in [bytes as i32, self.queue_id, self.sys_flag, self.flag, self.series.unwrap_or(0)] {
             out.extend_from_slice(&number.to_be_bytes());
         }
@@ -150,12 +156,12 @@ impl<'a> Entries<'a> {
     /// # Errors
     /// [`SendsError`]
     pub fn new(body: &'a [u8]) -> Result<Self, SendsError> {
-        Self::checked(body, KIND_BATCH | KIND_ONCE)
+        Self::checked(body, WIRE_KINDS)
     }
 
     /// As [`new`](Self::new), for what the client gives to the addon.
     pub fn submitted(body: &'a [u8]) -> Result<Self, SendsError> {
-        Self::checked(body, KIND_BATCH | KIND_ONCE | KIND_TO_COMPRESS)
+        Self::checked(body, WIRE_KINDS | KIND_TO_COMPRESS)
     }
 
     /// Whether they have to pass [`compress_next`](Self::compress_next) before they are sent.
@@ -218,6 +224,7 @@ impl<'a> Iterator for Entries<'a> {
             born_timestamp: numbers.i64()?,
             is_batch: kind & KIND_BATCH != 0,
             is_once: kind & KIND_ONCE != 0,
+            is_reply: kind & KIND_REPLY != 0,
             topic: text(topic),
             body,
             properties: text(properties),

@@ -4,6 +4,7 @@
 pub mod back;
 pub(super) mod check;
 pub mod recall;
+pub mod reply;
 mod request;
 mod retry_topic;
 mod run;
@@ -25,7 +26,6 @@ pub use self::request::{SendOptions, SendRequest};
 use self::run::Run;
 use crate::context::Core;
 use crate::deduplication::marks::{Marker, mark_failed};
-use crate::error::store_error;
 use crate::lanes::blocking::would_block;
 use crate::message::batch::{Batch, Fate, make_fit};
 use crate::message::duplicates::{Checks, RecordKeys};
@@ -48,6 +48,8 @@ const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
 pub struct SendBatch {
     batch: Batch,
     requests: usize,
+    /// The records of replies. They are appended apart from the sends, because no failure of the store refuses them.
+    replies: Batch,
     /// From the first numbered send on.
     claims: Option<Claims>,
     /// Unique ids of the added sends.
@@ -228,33 +230,6 @@ impl SendBatch {
         self.uniq_keys.clear();
         self.broker_properties = None;
         self.requests = 0;
-    }
-
-    /// Checks the reply to a request and stores it at once, if replies are stored (`ReplyMessageProcessor.java`).
-    /// Returns its queue and its offsets. A reply that cannot be stored must still reach its client, so that is not an
-    /// error.
-    pub fn store_reply(
-        &mut self,
-        core: &Core,
-        request: &SendRequest<'_>,
-    ) -> Result<(i32, Option<(PutOutcome, Ticket)>), Refusal> {
-        core.writer.acks.check_capacity()?;
-        check_started(core)?;
-        let Run { topic, .. } = Run::begin(core, request)?;
-        let queue_id = self.queue_for(core, request, &topic)?;
-        if properties::get(request.properties, properties::name::DEDUPLICATION_ID).is_some() {
-            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a reply cannot have a deduplication id"));
-        }
-        if !core.meta.config().store_reply_message_enable {
-            return Ok((queue_id, None));
-        }
-        match append_reply(core, request, &topic, queue_id) {
-            Ok(stored) => Ok((queue_id, stored)),
-            Err(cause) => {
-                tracing::debug!(topic = topic.name(), %cause, "a reply was not stored");
-                Ok((queue_id, None))
-            }
-        }
     }
 
     /// The queue that a send asks for, if it may be sent there.
@@ -559,22 +534,6 @@ impl SendBatch {
         }
         Ok(())
     }
-}
-
-fn append_reply(
-    core: &Core,
-    request: &SendRequest<'_>,
-    topic: &Topic,
-    queue_id: i32,
-) -> Result<Option<(PutOutcome, Ticket)>, Refusal> {
-    let queue = topic.queue(&core.store, queue_id).map_err(store_error)?;
-    let properties = &*Setter::User.permitted(request.properties);
-    let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
-    let mut batch = Batch::default();
-    let index = batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
-    batch.puts.add(topic.stats(), &queue, 1, batch.records.byte_len());
-    let ticket = core.writer.append(&mut batch)?;
-    Ok(batch.records.outcome(index).map(|outcome| (outcome, ticket)))
 }
 
 /// Serves the held pulls and pops for which messages have arrived. `buffer` is reused for their records.
