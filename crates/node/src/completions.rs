@@ -14,6 +14,7 @@
 //! 4 FAILED      u32 failure kind | u32 ms waited | u32 address len | u32 message len | address | message
 //! 5 REQUESTED   i32 code | i32 version | u32 oneway | u32 channel | u32 remark len or NONE | u32 ext count | u32 body index or NONE
 //!               remark | ext*                                                                        token: opaque
+//!               A reply (326) has its record as the body and no ext but `bname`, or else a remark that says why not.
 //! 6 CLOSED      u32 address len | u32 reason len | address | reason                                   token: 0
 //! 7 PULLED_PART as PULLED, but the request continues
 //! 8 WRITTEN     nothing: the socket has taken the one-way requests
@@ -31,10 +32,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use napi_derive::napi;
 use rocketmq_codec::header::PullMessageResponseHeader;
-use rocketmq_codec::{Command, Waits};
+use rocketmq_codec::{Command, Waits, request_code};
 use rocketmq_remoting::{Awaited, Failure, FailureKind};
 
 use crate::chunks::{Chunk, Chunks};
+use crate::replies;
 use crate::submission::NONE;
 
 /// Pulled messages up to this size travel inside their record. Copying them into Node's buffer pool, which serves sizes below 4 KiB, costs
@@ -366,12 +368,18 @@ impl Completions {
 
     /// A request of the broker's.
     pub fn requested(&mut self, channel: u32, request: &Command<'_>) {
-        let body = self.add_body(request.body.to_vec());
+        let is_reply = request.code == request_code::PUSH_REPLY_MESSAGE_TO_CLIENT;
+        let (body, fault) = match is_reply.then(|| replies::record_of(request)) {
+            None => (self.add_body(request.body.to_vec()), None),
+            Some(Ok(record)) => (self.add_body(record), None),
+            Some(Err(fault)) => (NONE, Some(fault)),
+        };
+        let ext = || request.ext.iter().filter(move |(key, _)| !is_reply || *key == "bname");
         let mut record = RecordWriter::begin(&mut self.bytes, 5, Target::all(request.opaque.cast_unsigned()));
-        let remark = request.remark.as_deref();
+        let remark = fault.as_deref().or(request.remark.as_deref());
         record.i32(request.code).i32(request.version).u32(u32::from(request.is_oneway())).u32(channel).len(remark);
-        record.u32(length(request.ext.iter().count())).u32(body);
-        record.text(remark.unwrap_or_default()).ext(request.ext.iter());
+        record.u32(length(ext().count())).u32(body);
+        record.text(remark.unwrap_or_default()).ext(ext());
         record.end();
     }
 

@@ -21,6 +21,7 @@ mod offline;
 mod pulls;
 mod reader;
 mod recovery;
+mod replies;
 mod running_time;
 mod sends;
 mod server;
