@@ -158,7 +158,7 @@ export class InnerProducer implements ProducerInner {
 }
 
 function contentOf(topic: string, message: InnerMessage): SendContent {
-  const given = contentOfEntry({ ...message, topic, once: false, compress: false }, UNUSED_ID, false)
+  const given = contentOfEntry({ ...message, topic, once: false, reply: false, compress: false }, UNUSED_ID, false)
   // A failed message keeps the properties of its original, but they decide nothing about its queue.
   const unplaced = { timer: false, liteTopic: undefined, orderingKey: undefined, priority: undefined }
   const content = holdsFailedMessages(topic) ? given.with(unplaced) : given

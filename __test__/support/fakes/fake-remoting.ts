@@ -213,11 +213,11 @@ export class FakeRemoting implements Remoting {
     const starts = []
     for (let at = 0; at < entries.length; at += entries.readUInt32BE(at)) starts.push(at)
     return starts.map(start => {
-      const { topic, queueId, batch, once, series, ...fields } = onTheWire(
+      const { topic, queueId, batch, once, reply, series, ...fields } = onTheWire(
         readEntry(entries, start),
         this.#levels[template]!
       )
-      const header = { ...this.#templates[template]!, topic, queueId, batch, reply: false, once }
+      const header = { ...this.#templates[template]!, topic, queueId, batch, reply, once }
       return { address, template: header, fields: { ...fields, ...(series && { series }) } }
     })
   }

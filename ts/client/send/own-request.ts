@@ -2,6 +2,7 @@
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import { type UnusualFields, sendRequest } from '../../remoting/send-header.js'
 import { ALL_ENTRIES, type RemotingRequest, type RequestWaiter } from '../../remoting/types.js'
+import { type Features, takesReplyEntries } from '../broker-features.js'
 import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
 import type { Attempt } from './batch.js'
 import type { BrokerBatcher } from './broker-batcher.js'
@@ -11,13 +12,19 @@ import type { Send } from './send.js'
 import type { Sender } from './sender.js'
 import type { TransferOutcome } from './window.js'
 
-/** Whether RPC hooks have to see an attempt by itself, or an entry has no room for its fields. */
+/**
+ * Whether RPC hooks have to see an attempt by itself, or an entry has no room for its fields.
+ *
+ * @param features those of its master, if they are known
+ */
 export function needsOwnRequest(
   { instance }: Sender,
   content: SendContent,
-  unusual: UnusualFields | undefined
+  unusual: UnusualFields | undefined,
+  features?: Features
 ): boolean {
-  return unusual !== undefined || content.reply || (instance.remoting.hasHooks && !mayBeListed(content))
+  if (content.reply && !takesReplyEntries(features)) return true
+  return unusual !== undefined || (instance.remoting.hasHooks && !mayBeListed(content))
 }
 
 /**
