@@ -3,8 +3,8 @@ import { ProtocolError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageConst } from '../message/properties.js'
 import { decodeRecord, encodeRecord } from '../message/record.js'
-import { COMPRESSION_FLAGS, MessageSysFlag } from '../message/sys-flag.js'
-import { viewRecord } from '../message/view-record.js'
+import { COMPRESSION_FLAGS, MessageSysFlag, isReadable } from '../message/sys-flag.js'
+import { viewFirst, viewRecord } from '../message/view-record.js'
 import { ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand, RemotingResponse } from '../remoting/types.js'
 
@@ -36,13 +36,14 @@ export function receiveReply(waiting: ReadonlyMap<string, ReplyWaiter>, request:
 function viewReply({ extFields, remark, body: record }: RemotingCommand): MessageExt {
   if (record.length === 0) throw new ProtocolError(remark ?? 'a reply holds no message')
   const from = { brokerName: extFields['bname'] ?? '' }
+  const plain = viewFirst(record, from)
+  if (isReadable(plain)) return plain
   try {
     return viewRecord(record, from)
   } catch (error) {
     // Go's client marks a large reply as compressed, names no algorithm, and sends the plain body. Java takes it as it
     // is.
-    const fields = decodeRecord(record)
-    if ((fields.sysFlag & COMPRESSION_FLAGS) !== MessageSysFlag.COMPRESSED) throw error
-    return viewRecord(encodeRecord({ ...fields, sysFlag: fields.sysFlag & ~COMPRESSION_FLAGS }), from)
+    if ((plain.sysFlag & COMPRESSION_FLAGS) !== MessageSysFlag.COMPRESSED) throw error
+    return viewRecord(encodeRecord({ ...decodeRecord(record), sysFlag: plain.sysFlag & ~COMPRESSION_FLAGS }), from)
   }
 }

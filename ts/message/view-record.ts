@@ -26,7 +26,8 @@ export function viewStoredRecord(record: Buffer, from: Origin): MessageExt {
   return viewFirst(viewableRecords(record), from)
 }
 
-function viewFirst(validated: Buffer, from: Origin): MessageExt {
+/** The first of some records that the addon has validated or made. Its body stays as it is. */
+export function viewFirst(validated: Buffer, from: Origin): MessageExt {
   if (validated.length === 0) throw new ProtocolError('the response contains no message')
   const unknown = { offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
   return new MessageExt(validated, 0, { ...unknown, ...from })

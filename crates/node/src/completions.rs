@@ -13,7 +13,7 @@
 //!               inline: all records if there are no chunks, and otherwise the last one without its body
 //! 4 FAILED      u32 failure kind | u32 ms waited | u32 address len | u32 message len | address | message
 //! 5 REQUESTED   i32 code | i32 version | u32 oneway | u32 channel | u32 remark len or NONE | u32 ext count | u32 body index or NONE
-//!               remark | ext*                                                                        token: opaque
+//!               u32 inline len | inline: a small body | remark | ext*                                token: opaque
 //!               A reply (326) has its record as the body and no ext but `bname`, or else a remark that says why not.
 //! 6 CLOSED      u32 address len | u32 reason len | address | reason                                   token: 0
 //! 7 PULLED_PART as PULLED, but the request continues
@@ -39,8 +39,8 @@ use crate::chunks::{Chunk, Chunks};
 use crate::replies;
 use crate::submission::NONE;
 
-/// Pulled messages up to this size travel inside their record. Copying them into Node's buffer pool, which serves sizes below 4 KiB, costs
-/// a fraction of an external buffer with its finalizer.
+/// Pulled messages and bodies of requests up to this size travel inside their record. Copying them into Node's buffer
+/// pool, which serves sizes below 4 KiB, costs a fraction of an external buffer with its finalizer.
 const INLINE_BODY_BYTES: usize = 4095;
 
 /// Completions that JavaScript has not fetched yet.
@@ -370,15 +370,18 @@ impl Completions {
     pub fn requested(&mut self, channel: u32, request: &Command<'_>) {
         let is_reply = request.code == request_code::PUSH_REPLY_MESSAGE_TO_CLIENT;
         let (body, fault) = match is_reply.then(|| replies::record_of(request)) {
-            None => (self.add_body(request.body.to_vec()), None),
-            Some(Ok(record)) => (self.add_body(record), None),
-            Some(Err(fault)) => (NONE, Some(fault)),
+            None => (request.body.to_vec(), None),
+            Some(Ok(record)) => (record, None),
+            Some(Err(fault)) => (Vec::new(), Some(fault)),
         };
+        let (index, inline) =
+            if body.len() <= INLINE_BODY_BYTES { (NONE, body) } else { (self.add_body(body), Vec::new()) };
         let ext = || request.ext.iter().filter(move |(key, _)| !is_reply || *key == "bname");
         let mut record = RecordWriter::begin(&mut self.bytes, 5, Target::all(request.opaque.cast_unsigned()));
         let remark = fault.as_deref().or(request.remark.as_deref());
         record.i32(request.code).i32(request.version).u32(u32::from(request.is_oneway())).u32(channel).len(remark);
-        record.u32(length(ext().count())).u32(body);
+        record.u32(length(ext().count())).u32(index).u32(length(inline.len()));
+        record.out.extend_from_slice(&inline);
         record.text(remark.unwrap_or_default()).ext(ext());
         record.end();
     }
