@@ -4,8 +4,10 @@ import { test } from 'node:test'
 import { AbortedError, ClientStateError } from '../../../ts/errors.js'
 import { NativeChannels, type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { Compressor } from '../../../ts/message/compressor.js'
+import { viewRecord } from '../../../ts/message/view-record.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import type { RemotingCommand } from '../../../ts/remoting/types.js'
 import { FakeServer, reply } from '../../support/fakes/fake-server.js'
 import { until } from '../../support/until.js'
 import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
@@ -183,6 +185,32 @@ test('requests of the server are answered by the handler, with its error when it
   assert.equal(byOpaque[220]?.body.toString(), 'ok')
   assert.deepEqual([byOpaque[221]?.code, byOpaque[221]?.remark], [1, 'cannot'])
   assert.equal(byOpaque[222]?.code, 3)
+})
+
+test('a reply that the server pushes comes as a record, or with the reason why it is none', async () => {
+  const header = { topic: 'R', queueId: '2', flag: '1', bornTimestamp: '5', storeTimestamp: '6', bname: 'a' }
+  const hosts = { bornHost: '[::2]:4000', storeHost: '0:0:0:0:0:0:0:1:10911' }
+  const pushes = [{ ...header, ...hosts, properties: 'CORRELATION_ID\u0001id' }, {}, { ...header, flag: 'x' }]
+  await using server = await FakeServer.start((request, socket) => {
+    const push = { ...request, code: RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, flag: 2, body: Buffer.from('pong') }
+    for (const extFields of pushes) socket.write(encodeFrame({ ...push, extFields }))
+    socket.write(reply(request))
+  })
+  await using client = new Client()
+  const got: RemotingCommand[] = []
+  client.setRequestHandler((_address, request) => void got.push(request))
+  await client.invoke(server.address, { code: 1 }, LONG)
+  assert.deepEqual(
+    got.map(({ remark }) => remark),
+    [undefined, 'a reply has no topic', 'the field flag of a reply is not a number']
+  )
+  assert.deepEqual(got[0]!.extFields, { bname: 'a' })
+  const message = viewRecord(got[0]!.body, { brokerName: 'a' })
+  const { topic, queueId, flag, bornTimestamp, storeTimestamp, bornHost, storeHost, body } = message
+  assert.deepEqual([topic, queueId, flag, bornTimestamp, storeTimestamp, `${body}`], ['R', 2, 1, 5, 6, 'pong'])
+  assert.deepEqual([bornHost, storeHost], ['[0:0:0:0:0:0:0:2]:4000', '[0:0:0:0:0:0:0:1]:10911'])
+  assert.equal(message.getProperty('CORRELATION_ID'), 'id')
+  assert.ok(Number(message.getProperty('ARRIVE_TIME')) > 0)
 })
 
 test('a send is told of its storing in numbers and of everything else as a response', async () => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, createReplyMessage, startServer } from '../../../ts/index.js'
+import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 
 describe('a request through our broker', () => {
@@ -29,6 +30,31 @@ describe('a request through our broker', () => {
       ['one!', 'two!', 'three!']
     )
     await consumer.untilReceived(3)
+  })
+
+  it('gets a reply that has shared its frame with other replies, whatever their size', async t => {
+    await using replier = await startProducer(server, { instanceName: 'sharing', sendMsgTimeout: 20_000 })
+    await using asker = await startProducer(server, { instanceName: 'waiting' })
+    const ask = (body: string) => asker.request({ topic: 'Shared', body }, { timeoutMs: 20_000 })
+    const bodies = ['first', 'one', 'two', 'three', 'large'.repeat(2_000)]
+    const asked = Promise.all(bodies.map(ask))
+    await using consumer = await TestConsumer.start(server, { topic: 'Shared', consumerGroup: 'sharing' })
+    const [first, ...others] = (await consumer.untilReceived(5)).map(each => createReplyMessage(each, each.body))
+    // Its broker is known once a heartbeat has its response, which the first send may overtake.
+    await replier.send({ topic: 'Unshared', body: 'x' })
+    await replier.send(first!)
+    const [shared, alone] = [
+      t.mock.method(RemotingClient.prototype, 'send'),
+      t.mock.method(RemotingClient.prototype, 'request')
+    ]
+    const results = await Promise.all(others.map(each => replier.send(each)))
+    assert.ok(shared.mock.callCount() <= 2 && shared.mock.calls.every(call => call.arguments[4]))
+    assert.equal(alone.mock.callCount(), 0)
+    assert.equal(new Set(results.map(({ offsetMsgId }) => offsetMsgId)).size, 4)
+    assert.deepEqual(
+      (await asked).map(({ body }) => body.toString()),
+      bodies
+    )
   })
 
   it('that nobody waits for any more is refused to the replier with the reason', async () => {

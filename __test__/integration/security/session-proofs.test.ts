@@ -288,5 +288,14 @@ describe('a cluster with TLS', () => {
     stale.sendOneway(former, stale.sendTemplate(HEADER, new Compressor(5)), entriesOf({ topic: 'Payments' }), waiter)
     await until('the master has it', async () => (await storedIn(admin, 'Payments')).length === 1)
     assert.doesNotMatch(log.join('\n'), /authentication failed/)
+
+    // What the master refuses of the forwarded sends is counted before the slave lets their producer leave.
+    let refusals = 0
+    stale.setRequestHandler((_address, { extFields }) => void (refusals += Number(extFields['count'])))
+    const astray = entriesOf(...[97, 98, 99].map(queueId => ({ topic: 'Payments', queueId })))
+    stale.sendOneway(former, stale.sendTemplate(HEADER, new Compressor(5)), astray, waiter)
+    const { producerGroup } = HEADER
+    await new BrokerApi(stale).unregisterClient(former, 'stale', { producerGroup }, { timeoutMs: 20_000 })
+    assert.equal(refusals, 3)
   })
 })

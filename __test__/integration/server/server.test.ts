@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { inspect, promisify } from 'node:util'
 import { Broker, NameServer, startServer } from '../../../ts/index.js'
-import { OUTAGE, allowInFile } from '../../support/background-errors.js'
+import { OUTAGE, allow, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePorts } from '../../support/ports.js'
@@ -88,7 +88,7 @@ describe('startServer', () => {
       config: { maxMessageSize: 1_000 },
       onEvent: line => lines.push(line)
     })
-    await using producer = await startProducer(server)
+    await using producer = await startProducer(server, { onError: allow(/has dropped .* one-way send/) })
     const body = 'x'.repeat(2_000)
     for (let count = 0; count < 3; count++) await producer.sendOneway({ topic: 'Unheard', body })
     const refused = () =>

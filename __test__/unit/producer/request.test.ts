@@ -8,6 +8,7 @@ import type { MessageExt } from '../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { Message, withProperties } from '../../../ts/message/message.js'
 import { decodeProperties, encodeProperty } from '../../../ts/message/properties.js'
+import { encodeRecord } from '../../../ts/message/record.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { createReplyMessage, getReplyToClient } from '../../../ts/producer/request/reply.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
@@ -35,25 +36,18 @@ const never = (): Promise<never> => new Promise(() => undefined)
 
 const propertiesOf = (send: FakeSend): Map<string, string> => decodeProperties(send.fields.properties)
 
-/** A broker pushes this reply. */
+/** A broker pushes this reply, and the addon makes a record of it. */
 function push(remoting: FakeRemoting, correlationId: string, body: Buffer, sysFlag = 0) {
+  const hosts = { bornHost: '10.0.0.1', bornPort: 4000, storeHost: '10.0.0.2', storePort: 10911 }
+  const position = { queueId: 0, queueOffset: 0, physicalOffset: 0, preparedTransactionOffset: 0 }
+  const fields = { topic: 'C_REPLY_TOPIC', flag: 1, bornTimestamp: 5, storeTimestamp: 6, reconsumeTimes: 0 }
+  const properties = encodeProperty('MSG_TYPE', 'reply') + encodeProperty('CORRELATION_ID', correlationId)
   return remoting.requestHandler('a:10911', {
     code: RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
     version: 513,
     remark: undefined,
-    extFields: {
-      producerGroup: 'replier',
-      topic: 'C_REPLY_TOPIC',
-      queueId: '0',
-      sysFlag: String(sysFlag),
-      bornTimestamp: '5',
-      flag: '1',
-      properties: encodeProperty('MSG_TYPE', 'reply') + `CORRELATION_ID\u0001${correlationId}`,
-      bornHost: '10.0.0.1:4000',
-      storeHost: '0:0:0:0:0:0:0:1:10911',
-      storeTimestamp: '6'
-    },
-    body
+    extFields: {},
+    body: encodeRecord({ ...hosts, ...position, ...fields, sysFlag, properties, body })
   })
 }
 
@@ -75,8 +69,6 @@ describe('a request', () => {
     assert.deepEqual(await reply(remoting), { code: 0 })
     const answer = await requesting
     assert.deepEqual([answer.body.toString(), answer.topic, answer.flag], ['pong', 'C_REPLY_TOPIC', 1])
-    assert.deepEqual([answer.bornHost, answer.storeHost], ['10.0.0.1:4000', '[0:0:0:0:0:0:0:1]:10911'])
-    assert.ok(Number(answer.getProperty('ARRIVE_TIME')) > 0)
     await producer.shutdown()
   })
 
@@ -228,6 +220,47 @@ describe('a reply', () => {
     assert.equal(remoting.onewaySends[0]!.template.reply, true)
     await producer.send({ topic: 'C_REPLY_TOPIC', body: 'no reply' })
     assert.equal(remoting.sends.at(-1)!.template.reply, false)
+    await producer.shutdown()
+  })
+
+  for (const [broker, extFields, batches] of [
+    ['ours', { sharedSends: 'true', checksOrder: 'true', sharesReplies: 'true' }, [2]],
+    ["Apache's", {}, [2]],
+    ['ours of 0.9.0', { sharedSends: 'true', checksOrder: 'true' }, []]
+  ] as const) {
+    it(`is ${batches.length > 0 ? 'an entry of a batch' : 'a request of its own'} if the broker is ${broker}, and has no number`, async () => {
+      const { remoting, producer } = await setUp()
+      remoting.route({ C_REPLY_TOPIC: { a: 1 } })
+      remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields }))
+      const send = () => producer.send(createReplyMessage(request, 'pong'), new MessageQueue('C_REPLY_TOPIC', 'a', 0))
+      await producer.send(createReplyMessage(request, 'first'))
+      await settle()
+      remoting.batches.length = 0
+      await Promise.all([send(), send()])
+      assert.deepEqual(
+        remoting.batches.map(({ count }) => count),
+        batches
+      )
+      assert.ok(remoting.sends.every(({ template, fields }) => template.reply && fields.series === undefined))
+      await producer.shutdown()
+    })
+  }
+
+  it('stays a reply when its entry is sent again', async () => {
+    const { remoting, producer } = await setUp()
+    remoting.route({ C_REPLY_TOPIC: { a: 2 } })
+    await producer.send(createReplyMessage(request, 'first'))
+    await settle()
+    const store = remoting.onSend
+    remoting.onSend = ({ pending }) => {
+      remoting.onSend = store
+      pending.onResponse({ code: 14, version: 513, remark: 'stopping', extFields: {}, body: Buffer.alloc(0) })
+    }
+    await producer.send(createReplyMessage(request, 'pong'))
+    assert.deepEqual(
+      remoting.sends.map(({ template }) => template.reply),
+      [true, true, true]
+    )
     await producer.shutdown()
   })
 

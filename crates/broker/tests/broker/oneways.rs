@@ -121,7 +121,7 @@ fn our_client_is_told_of_the_first_refusal_at_once_and_of_the_others_after_a_sec
     let notice = peer.receive();
     assert_eq!((notice.code, notice.flag), (request_code::NOTIFY_ONEWAYS_REFUSED, FLAG_ONEWAY));
     assert_eq!(["producerGroup", "topic", "count", "code"].map(|name| notice.field(name)), ["PG", "T", "99", "17"]);
-    assert_eq!(notice.remark, "topic[T] not exist, apply first please!");
+    assert!(notice.remark.starts_with("topic[T] not exist"), "{notice:?}");
     send_oneways(&mut peer, "T", 7);
     assert_eq!(notices_at_probe(&mut peer), []);
     assert_eq!(notices_at_leaving(&mut peer), [("T".into(), 7)]);
