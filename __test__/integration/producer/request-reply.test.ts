@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { type Server, createReplyMessage, startServer } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 describe('a request through our broker', () => {
   let server: Server
@@ -58,7 +59,8 @@ describe('a request through our broker', () => {
   })
 
   it('that nobody waits for any more is refused to the replier with the reason', async () => {
-    await using replier = await startProducer(server)
+    const reports: string[] = []
+    await using replier = await startProducer(server, { onError: ({ message }) => void reports.push(message) })
     const asker = await startProducer(server, { instanceName: 'gone' })
     const asked = assert.rejects(asker.request({ topic: 'Unheard', body: 'x' }, { timeoutMs: 20_000 }))
     await using consumer = await TestConsumer.start(server, { topic: 'Unheard', consumerGroup: 'late' })
@@ -66,5 +68,8 @@ describe('a request through our broker', () => {
     await asker.shutdown()
     await asked
     await assert.rejects(replier.send(createReplyMessage(request!, 'y')), /channel of <.*> not found/)
+    await replier.sendOneway(createReplyMessage(request!, 'y'))
+    await until('the one-way reply is reported', () => reports.length > 0)
+    assert.match(reports[0]!, /has dropped a one-way send .*channel of <.*> not found/)
   })
 })
