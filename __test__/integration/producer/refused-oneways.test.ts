@@ -36,13 +36,14 @@ describe('a one-way send that the broker refuses', () => {
     await using server = await startServer(SMALL_MESSAGES)
     const [own, other] = [recorder(), recorder()]
     const shared = { instanceName: 'shared' }
-    await using _other = await startProducer(server, { ...shared, producerGroup: 'other', onError: other.onError })
+    await using bystander = await startProducer(server, { ...shared, producerGroup: 'other', onError: other.onError })
     await using producer = await startProducer(server, { ...shared, producerGroup: 'own', onError: own.onError })
     await producer.send({ topic: 'Logs', body: 'fits' })
     for (let count = 0; count < 200; count++) await producer.sendOneway(TOO_LARGE)
     await producer.shutdown()
     assert.equal(sendsIn(own.errors), 200)
     assert.ok(own.errors.length < 50, `${own.errors.length} reports`)
+    await bystander.shutdown()
     assert.deepEqual(other.errors, [])
   })
 
