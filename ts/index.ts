@@ -79,6 +79,7 @@ export type { ConnectionClosedEvent, RequestEvent } from './remoting/remoting-ev
 export { ResponseCode } from './remoting/request-code.js'
 
 export { Producer } from './producer/producer.js'
+export type { ProducerHealth, TopicHealth } from './producer/health.js'
 export type { Sendable } from './producer/send/content.js'
 export type { MessageWritable, WritableChunk, WritableOptions } from './producer/writable.js'
 export type { ProducerOptions } from './producer/options.js'
@@ -135,7 +136,8 @@ export type {
   FilterMessageContext,
   FilterMessageHook
 } from './consumer/member/hooks.js'
-export type { BrokerHealth, ConsumerHealth, QueueHealth } from './consumer/member/health.js'
+export type { BrokerHealth } from './client/server-health.js'
+export type { ConsumerHealth, QueueHealth } from './consumer/member/health.js'
 export type { ProcessEvent } from './consumer/listener/process-event.js'
 export { LitePullConsumer } from './consumer/lite-pull/consumer.js'
 export type { LitePullConsumerOptions } from './consumer/lite-pull/options.js'

@@ -11,6 +11,7 @@ import {
   expiryIsReported,
   lagMatches,
   nothingWaits,
+  producersAreHealthy,
   retriesAreOver,
   statusesMatch
 } from './oracle/convergence.js'
@@ -105,6 +106,7 @@ async function finish(world: World): Promise<void> {
   await settle(world)
   await retriesAreOver(world)
   await expiryIsReported(world)
+  await producersAreHealthy(world)
 
   // The broker still takes messages, and they show as lag of groups that have left.
   for (const member of world.members) await member.leave()

@@ -86,6 +86,11 @@ export class Producers {
     this.observer = new SendObserver(world)
   }
 
+  /** The producers that last for the whole run. */
+  get running(): Producer[] {
+    return [...this.#plain.values(), ...(this.#transactional ? [this.#transactional] : [])]
+  }
+
   async plain(autoBatch = false): Promise<Producer> {
     if (!this.#plain.has(autoBatch)) {
       this.#plain.set(autoBatch, await this.#start(() => new Producer({ autoBatch, ...this.#options('producer') })))

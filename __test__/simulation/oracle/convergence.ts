@@ -146,6 +146,13 @@ export function expiryIsReported(world: World): Promise<void> {
   )
 }
 
+export function producersAreHealthy(world: World): Promise<void> {
+  return converge(world, 'healthy', SECOND, async () => {
+    const reports = await Promise.all(world.producers.running.map(producer => producer.health()))
+    return reports.flatMap(({ healthy, error }) => (healthy ? [] : String(error)))
+  })
+}
+
 export function statusesMatch(world: World): Promise<void> {
   return converge(world, 'status', 3 * SECOND, () => wrongStatuses(world))
 }

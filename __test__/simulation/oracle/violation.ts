@@ -36,6 +36,7 @@ const RULES = {
   confirmed: 'a confirmed change holds after a failover',
   shared: 'all replica groups come to have the same topics and consumer groups',
   replicas: 'healthy replicas come to have the same log, queue offsets, topics and groups',
+  healthy: 'a producer is healthy again after the faults, without a send',
   available: 'the system works again after a disturbance'
 }
 

@@ -1,6 +1,7 @@
 import Long from 'long'
 import { queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
 import { maxOffset } from '../../client/queue-queries.js'
+import type { BrokerHealth } from '../../client/server-health.js'
 import { ServiceState } from '../../client/service-state.js'
 import { AbortedError, BrokerError, ClientStateError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -45,16 +46,6 @@ export interface ConsumerHealth {
   readonly overdueCalls?: number
   /** Present while `pause()` keeps the listener from being called. It does not affect `healthy`. */
   readonly paused?: true
-}
-
-/** Whether a broker is reachable. */
-export interface BrokerHealth {
-  /** `host:port` */
-  readonly address: string
-  /** Whether the broker responded. */
-  readonly reached: boolean
-  /** Why it did not respond, why it rejected the request, or that it does not list this member. */
-  readonly error: Error | undefined
 }
 
 /** The group's progress in a queue. */
