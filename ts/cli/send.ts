@@ -1,6 +1,9 @@
 import { type Command, Option } from 'commander'
 import { isUtf8 } from 'node:buffer'
+import { constants } from 'node:os'
+import { addAbortSignal } from 'node:stream'
 import { MAX_PRIORITY } from '../message/job-fields.js'
+import type { MessageInit } from '../message/message.js'
 import type { Producer } from '../producer/producer.js'
 import { duration, encoding, pairs, whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
@@ -27,16 +30,23 @@ interface Options extends ConnectionFlags {
   readonly encoding?: string
 }
 
+/** A message, and the line of standard input that it comes from. */
+interface Outgoing {
+  readonly message: MessageInit
+  readonly line: number | undefined
+}
+
 const NOTES = `
 Without a body, each non-empty line of standard input is sent as one message,
 byte for byte. Input with a byte-order mark is converted to UTF-8. It prints one
-line per message: status, message id, broker, queue id and queue offset.`
+line per message: status, message id, broker, queue id and queue offset. It
+stops at the first failure.`
 
 /** `rocketmq-native send` */
 export function sendCommand(terminal: Terminal): Command {
   const command = clientCommand('send')
     .summary('send messages')
-    .description('Sends messages one at a time, and prints the result of each.')
+    .description('Sends messages in order, and prints the result of each.')
     .argument('[body]', 'message body (default: each line of standard input)')
     .requiredOption('-t, --topic <topic>', 'topic to send to; by default brokers create it')
     .option('-g, --group <group>', 'producer group', 'rocketmq-native-cli')
@@ -91,35 +101,81 @@ async function run(terminal: Terminal, body: string | undefined, options: Option
     onError: terminal.warn
   })
   await producer.start()
-  if (body !== undefined) {
-    await send(terminal, producer, body, options)
-    return
+  const endInput = new AbortController()
+  const messages =
+    body === undefined
+      ? messagesOfInput(terminal, producer.options.maxMessageSize, options, endInput.signal)
+      : copies(body, undefined, options)
+  try {
+    await sendAll(terminal, producer, messages, () => endInput.abort())
+  } finally {
+    endInput.abort()
   }
+}
+
+/** @param endInput ends a wait for the next message */
+async function sendAll(
+  terminal: Terminal,
+  producer: Producer,
+  messages: Generator<Outgoing> | AsyncGenerator<Outgoing>,
+  endInput: () => void
+): Promise<void> {
+  const { OrderedSender, resultLine } = await import('./ordered-sender.js')
+  // The first message goes alone, so a wrong address or a missing permission fails within one timeout.
+  const first = await messages.next()
+  if (first.done) return
+  const { message: sample } = first.value
+  terminal.print(resultLine(await producer.send(sample)))
+
+  const sender = new OrderedSender(terminal, producer, endInput)
+  const stop = terminal.stopSignal()
+  stop.addEventListener('abort', () => {
+    terminal.exitCode = 128 + constants.signals[stop.reason as NodeJS.Signals]
+    endInput()
+    // It fails the sends that wait for a broker or a quota. The disposal in `run()` reports its errors.
+    producer.shutdown().catch(() => undefined)
+  })
+  let mayFixQueues = !choosesQueue(sample)
+  try {
+    for await (const { message, line } of messages) {
+      if (mayFixQueues) await sender.fixQueues(message.topic)
+      mayFixQueues = false
+      if (!(await sender.add(message, line))) break
+    }
+  } catch (error) {
+    if (!stop.aborted) throw error
+  } finally {
+    // The failure of a send replaces an error of the input, which is later or follows from it.
+    await sender.finish()
+  }
+}
+
+function choosesQueue({ orderingKey, liteTopic, deduplicationId, priority }: MessageInit): boolean {
+  return (orderingKey ?? liteTopic ?? deduplicationId ?? priority) !== undefined
+}
+
+async function* messagesOfInput(
+  terminal: Terminal,
+  maxBytes: number,
+  options: Options,
+  signal: AbortSignal
+): AsyncGenerator<Outgoing> {
   let hasWarned = false
-  for await (const line of linesOf(inUtf8(terminal.stdin, options.encoding), producer.options.maxMessageSize)) {
+  let number = 0
+  for await (const line of linesOf(inUtf8(addAbortSignal(signal, terminal.stdin), options.encoding), maxBytes)) {
+    number++
     if (line.length === 0) continue
     if (!hasWarned && !isUtf8(line)) {
       hasWarned = true
       terminal.printError('a line is not valid UTF-8 and was sent unchanged; use --encoding to convert it')
     }
-    await send(terminal, producer, line, options)
+    for (const copy of copies(line, number, options)) yield copy
   }
 }
 
-async function send(terminal: Terminal, producer: Producer, body: string | Buffer, options: Options): Promise<void> {
-  const {
-    topic,
-    tags,
-    keys,
-    orderingKey,
-    liteTopic,
-    deduplicationId,
-    priority,
-    property: properties,
-    delay: delayMs,
-    delayLevel: delayTimeLevel,
-    count
-  } = options
+function* copies(body: string | Buffer, line: number | undefined, options: Options): Generator<Outgoing> {
+  const { topic, tags, keys, orderingKey, liteTopic, deduplicationId, priority } = options
+  const { property: properties, delay: delayMs, delayLevel: delayTimeLevel } = options
   const message = {
     topic,
     body,
@@ -133,9 +189,5 @@ async function send(terminal: Terminal, producer: Producer, body: string | Buffe
     delayMs,
     delayTimeLevel
   }
-  for (let i = 0; i < count; i++) {
-    const { sendStatus, msgId, messageQueue, queueOffset, duplicate } = await producer.send(message)
-    const place = `${messageQueue.brokerName} ${messageQueue.queueId} ${queueOffset.toString()}`
-    terminal.print(`${sendStatus} ${msgId} ${place}${duplicate === true ? ' duplicate' : ''}`)
-  }
+  for (let sent = 0; sent < options.count; sent++) yield { message, line }
 }
