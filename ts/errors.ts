@@ -127,6 +127,8 @@ export class ConfigError extends RocketMQError {
 /** An argument is invalid. Names and sizes follow the rules of Apache's `Validators`. */
 export class InvalidArgumentError extends RocketMQError {
   readonly code = 'RMQ_ARGUMENT'
+  /** For an invalid message of a list: its index there, from 0. */
+  declare readonly index?: number
 }
 
 /** The connection failed, or closed before the response arrived. */
@@ -271,20 +273,23 @@ export function isOverRate(error: unknown): boolean {
 export class WriteError extends SendError {
   /** The message as it was written. */
   readonly failedMessage: unknown
+  /** The index of that message in the stream, from 0. */
+  readonly index: number
   /**
    * How many messages from the start of the stream were acknowledged without a gap. An import can safely resume after
    * them. Some later messages may be stored too.
    */
   readonly acknowledgedUpTo: number
 
-  constructor(failedMessage: unknown, topic: string, cause: RocketMQError, acknowledgedUpTo = 0) {
+  constructor(failedMessage: unknown, topic: string, cause: RocketMQError, acknowledgedUpTo = 0, index = 0) {
     super(
-      `a message written to the stream was not sent: ${cause.message}`,
+      `the message at index ${index} of the stream was not sent: ${cause.message}`,
       topic,
       cause instanceof SendError ? cause.attempts : [],
       cause
     )
     this.failedMessage = failedMessage
+    this.index = index
     this.acknowledgedUpTo = acknowledgedUpTo
   }
 }

@@ -80,12 +80,12 @@ export { ResponseCode } from './remoting/request-code.js'
 
 export { Producer } from './producer/producer.js'
 export type { ProducerHealth, TopicHealth } from './producer/health.js'
-export type { Sendable } from './producer/send/content.js'
+export type { Sendable } from './producer/send/sendable.js'
 export type { MessageWritable, WritableChunk, WritableOptions } from './producer/writable.js'
 export type { ProducerOptions } from './producer/options.js'
 export { PartialBatchError } from './producer/batch/send-batch.js'
 export type { SendBatchOptions } from './producer/batch/send-batch.js'
-export { SendStatus } from './client/send/result.js'
+export { SendStatus } from './client/send/model/result.js'
 export { createReplyMessage, getReplyToClient } from './producer/request/reply.js'
 export type { RequestCallback } from './producer/request/request.js'
 export { TransactionProducer } from './producer/transaction/producer.js'
@@ -99,7 +99,7 @@ export type {
   TransactionSendResult
 } from './producer/transaction/types.js'
 export type { MessageQueueSelector, SendCallback, SendOptions } from './producer/types.js'
-export type { SendResult } from './client/send/result.js'
+export type { SendResult } from './client/send/model/result.js'
 export {
   selectMessageQueueByHash,
   selectMessageQueueByMachineRoom,
@@ -378,7 +378,7 @@ export type {
   OneMessage,
   TopicMessageList,
   WithoutBody
-} from './producer/send/content.js'
+} from './producer/send/sendable.js'
 export type { TransactionProducerConfig } from './producer/transaction/options.js'
 export type { QueueSelector } from './producer/types.js'
 export type { TopicWritable } from './producer/writable.js'

@@ -162,6 +162,15 @@ describe('the arrows of the architecture', () => {
     assert.deepEqual(findCycles(edges), [])
   })
 
+  it('the files of ts/client/send import each other without cycles, counting types', () => {
+    const nameOf = (path: string): string => relative(ts, path).replace(/\.[jt]s$/, '')
+    const edges = typescriptFiles(join(ts, 'client', 'send')).flatMap(path =>
+      importedFiles(path).map((target): Edge => [nameOf(path), nameOf(target)])
+    )
+    assert.ok(edges.length > 100)
+    assert.deepEqual(findCycles(edges), [])
+  })
+
   for (const crate of ['store', 'broker-core', 'broker']) {
     it(`the modules of crates/${crate} import each other without cycles`, () => {
       const edges = rustImports(join(repositoryRoot(), 'crates', crate, 'src'))

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { DroppedOneways } from '../../ts/client/send/dropped-oneways.js'
+import { Oneways } from '../../ts/client/send/transport/oneways.js'
 import type { Sender } from '../../ts/client/send/sender.js'
 import {
   BrokerError,
@@ -110,9 +110,9 @@ describe('the shared kinds of background errors', () => {
   it('never cover dropped one-way sends, although an outage causes them', () => {
     const instance = { report: allowAll, routes: { masterAddress: () => address } }
     // The report reads only these fields of its sender.
-    const dropped = new DroppedOneways({ instance, table: {} } as unknown as Sender)
-    dropped.add(1, 'a', refused)
-    assert.throws(() => dropped.flush(), UNEXPECTED)
+    const oneways = new Oneways({ instance, table: {} } as unknown as Sender)
+    oneways.dropped(1, 'a', refused)
+    assert.throws(() => oneways.flush(), UNEXPECTED)
     const unread = new TimeoutError('the last one-way sends may be lost', 3_000, { address })
     assert.throws(() => allowAll(unread, 'shutting down the producer'), UNEXPECTED)
   })

@@ -1,5 +1,5 @@
-import { Bulk } from '../client/send/bulk.js'
-import type { SendResult } from '../client/send/result.js'
+import { Bulk } from '../client/send/flow/bulk.js'
+import type { SendResult } from '../client/send/model/result.js'
 import { type RocketMQError, asRocketMQError } from '../errors.js'
 import { counted } from '../format.js'
 import type { MessageInit } from '../message/message.js'

@@ -1,18 +1,23 @@
 import { SendError } from '../errors.js'
-import { COMPRESSION_FLAGS, COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../message/sys-flag.js'
-import { compressionTypeOf, isReadable } from '../message/sys-flag.js'
+import {
+  COMPRESSION_FLAGS,
+  COMPRESSION_TYPE_FLAGS,
+  MessageSysFlag,
+  compressionTypeOf,
+  isReadable
+} from '../message/sys-flag.js'
 import { DEFAULT_TOPIC, holdsFailedMessages } from '../message/topics.js'
 import type { UnusualFields } from '../remoting/send-header.js'
 import type { TopicPublishInfo } from '../route/topic-publish-info.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
 import { RETRY_RESPONSE_CODES } from './retry-rule.js'
-import { BackPressure } from './send/back-pressure.js'
-import { type SendContent, UNUSED_ID, contentOfEntry } from './send/content.js'
-import { PriorityTopics } from './send/priority-topics.js'
-import { PublishTable } from './send/publish-table.js'
+import { BackPressure } from './send/flow/back-pressure.js'
+import { type SendContent, UNUSED_ID, contentOfEntry } from './send/model/content.js'
+import { SendPlan, type SendSettings } from './send/model/plan.js'
+import { PublishTable } from './send/route/publish-table.js'
+import { PriorityTopics } from './send/route/topic-types.js'
 import { Sender } from './send/sender.js'
-import type { SendPlan, SendSettings } from './send/types.js'
 
 /** The inner producer's group (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
 export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
@@ -51,7 +56,7 @@ export interface InnerMessage extends UnusualFields {
 }
 
 /** Where a message goes, if not by its key or round-robin. */
-export interface InnerPlace extends Pick<SendPlan, 'mq' | 'keepsFirstQueue' | 'bulk'> {
+export interface InnerPlace extends Partial<Pick<SendPlan, 'mq' | 'keepsFirstQueue' | 'bulk'>> {
   /** The broker of the first attempt, if the topic has queues there. */
   readonly brokerName?: string | undefined
   /** Whether its priority may be a field of the application's, which only a priority topic takes. */
@@ -114,7 +119,7 @@ export class InnerProducer implements ProducerInner {
     message: InnerMessage,
     {
       mq,
-      keepsFirstQueue,
+      keepsFirstQueue = false,
       bulk,
       brokerName,
       checksPriority,
@@ -126,16 +131,16 @@ export class InnerProducer implements ProducerInner {
     const content = contentOf(topic, message)
     const chooseFirst = (info: TopicPublishInfo) =>
       info.messageQueues.some(each => each.brokerName === brokerName) ? info.selectOn(brokerName!) : undefined
-    const plan = {
+    const plan = SendPlan.of({
       mq,
       keepsFirstQueue,
       bulk,
       unusualFields: { reconsumeTimes, maxReconsumeTimes, retryAgeMs, copyId },
       keepsPriority: checksPriority && content.priority !== undefined ? this.#hasPriorities(sender, topic) : undefined,
       chooseFirst
-    }
+    })
     try {
-      return (await sender.send(content, plan, 'promise'))!.offsetMsgId
+      return (await sender.send(content, plan))!.offsetMsgId
     } catch (error) {
       sender.table.forget(topic)
       throw error instanceof SendError ? error.cause : error

@@ -5,8 +5,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
-import type { SendResult } from './send/result.js'
-import type { ResultListener } from './send/types.js'
+import type { SendResult } from './send/model/result.js'
+import type { ResultListener } from './send/model/plan.js'
 
 const running = new AsyncLocalStorage<readonly MessageExt[]>()
 

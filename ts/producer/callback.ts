@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import type { ResultListener } from '../client/send/types.js'
+import type { ResultListener } from '../client/send/model/plan.js'
 import type { RocketMQError } from '../errors.js'
 
 /**

@@ -4,7 +4,7 @@ import { encodeHeartbeat } from '../client/heartbeat.js'
 import { mapPaced } from '../client/paced.js'
 import type { BrokerHealth } from '../client/server-health.js'
 import { ServiceState } from '../client/service-state.js'
-import { BrokerError, ConnectionError, RouteError, doctorHint, toError } from '../errors.js'
+import { BrokerError, ConnectionError, RouteError, doctorHint, hasCause, toError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { noQueueToWriteTo } from '../route/no-queue.js'
 import { MASTER_ID, hasMaster, parseClusterInfo, writableBrokers } from '../route/topic-route-data.js'
@@ -17,6 +17,8 @@ const MAX_WAIT_MS = 500
 const WATCH_INTERVAL_MS = 1_000
 /** How long after a call the masters are watched. It outlasts the usual periods of readiness probes. */
 const WATCH_MS = 120_000
+/** A shorter time of refusals may be a change of master. */
+const LASTING_REFUSAL_MS = 1_000
 
 /** The result of a producer's `health()`. */
 export interface ProducerHealth {
@@ -231,8 +233,21 @@ export class HealthCheck {
     if (instance.sendHealth.isHeld(address)) {
       return { address, reached: true, error: new ConnectionError(`${address} lets its sends time out`, address) }
     }
+    const refusal = this.#lastingRefusalAt(address)
+    if (refusal !== undefined) return { address, reached: true, error: refusal }
     const probed = this.#probed.get(address)
     return probed ?? { address, reached: false, error: new ConnectionError(`no response from ${address} yet`, address) }
+  }
+
+  /** Only the sends that wait for the master show this. A quota or a busy broker only slows them. */
+  #lastingRefusalAt(address: string): BrokerError | undefined {
+    for (const { master, queue } of this.#context.sender.lanes.all) {
+      const { outage, outageSinceMs } = queue
+      if (!(outage instanceof BrokerError) || master.address !== address || queue.isIdle) continue
+      const isPace = outage.quota !== undefined || hasCause(outage, 'overloaded')
+      if (!isPace && timers.now() - outageSinceMs >= LASTING_REFUSAL_MS) return outage
+    }
+    return undefined
   }
 
   #healthOfTopic(topic: string): TopicHealth {

@@ -8,7 +8,7 @@ import type { Message } from '../message/message.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { isPromise } from '../realm.js'
 import type { ProducerConfig } from './options.js'
-import type { SendResult } from '../client/send/result.js'
+import type { SendResult } from '../client/send/model/result.js'
 
 /** How a message is sent: with a promise, with a callback, or one-way (`impl/CommunicationMode.java`). */
 export type CommunicationMode = 'SYNC' | 'ASYNC' | 'ONEWAY'

@@ -1,4 +1,4 @@
-import type { SendResult } from '../client/send/result.js'
+import type { SendResult } from '../client/send/model/result.js'
 import type { RocketMQError } from '../errors.js'
 import type { Message } from '../message/message.js'
 import type { MessageQueue } from '../message/message-queue.js'

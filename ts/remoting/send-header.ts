@@ -1,10 +1,7 @@
+import { bytesOfBody } from '../message/batch.js'
 import type { MessageQueue } from '../message/message-queue.js'
-import { bodyBytes } from '../message/serializer.js'
 import { RequestCode } from './request-code.js'
 import type { RemotingRequest, SendFields, SendKind, SendTemplateFields } from './types.js'
-
-/** A released broker delays responses for a quota. From this timeout on that fits, and it need not be told. */
-const AMPLE_TIMEOUT_MS = 3_000
 
 /** The request code of a send. */
 export function sendCodeOf({ batch, reply, deduplicationIds }: SendKind): number {
@@ -33,7 +30,7 @@ export function sendRequest(
   template: SendTemplateFields,
   { topic, queueId }: Pick<MessageQueue, 'topic' | 'queueId'>,
   fields: SendFields,
-  more: UnusualFields & { readonly series?: number | undefined; readonly timeoutMs?: number | undefined }
+  more: UnusualFields & { readonly series?: number | undefined; readonly producerId?: string | undefined }
 ): RemotingRequest {
   const extFields = {
     a: template.producerGroup,
@@ -54,8 +51,7 @@ export function sendRequest(
     retryAge: more.retryAgeMs,
     copyId: more.copyId,
     series: more.series,
-    producerId: more.timeoutMs === undefined ? undefined : template.producerId,
-    ...((more.timeoutMs ?? Infinity) < AMPLE_TIMEOUT_MS && { timeout: more.timeoutMs })
+    producerId: more.producerId
   }
-  return { code: sendCodeOf(fields), extFields, body: bodyBytes(fields.body) }
+  return { code: sendCodeOf(fields), extFields, body: bytesOfBody(fields) }
 }

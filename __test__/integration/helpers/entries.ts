@@ -36,7 +36,7 @@ export function entriesOf(...entries: TestEntry[]): Buffer {
       end,
       topic,
       queueId,
-      { ...FIELDS, ...fields, bodyBytes: Buffer.byteLength(fields.body ?? FIELDS.body) },
+      { ...FIELDS, ...fields, bodyBytes: Buffer.byteLength((fields.body ?? FIELDS.body) as Buffer | string) },
       series
     )
   }

@@ -122,3 +122,17 @@ describe('one-way sends', () => {
     await until('they are reported', () => reports.some(text => text.startsWith('3 one-way sends to broker')))
   })
 })
+
+it('sends with an await between them share one request', async t => {
+  await using server = await startServer()
+  await using producer = await startProducer(server)
+  await warmUp(producer, ['A'])
+  const { mock } = t.mock.method(RemotingClient.prototype, 'send')
+  const sends = []
+  for (const body of numbered('m', 20)) {
+    await producer.waitForRoom()
+    sends.push(producer.send({ topic: 'A', body }))
+  }
+  await Promise.all(sends)
+  assert.equal(mock.callCount(), 1)
+})

@@ -11,6 +11,7 @@ const RULES = {
   begun: 'a new group gets what is sent after it was declared or has subscribed, and only a job queue gets the history',
   intact: 'what arrives was sent, and is wanted',
   observed: 'hooks and tracing see one end for each start of a send, and what a hook adds is stored',
+  flush: 'flush() resolves only after all earlier sends have ended',
   aborted: 'a signal aborts only its own sends',
   early: 'nothing arrives early',
   late: "nothing is served after a purge, or after its topic's own retention",

@@ -1,5 +1,6 @@
 import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { type MessageInit, type Producer, type SendResult, selectMessageQueueByHash } from '../../../ts/index.js'
 import { reusedBuffer, toInit } from '../clients/producers.js'
@@ -35,6 +36,26 @@ async function writeFromOneBuffer(stream: Writable, messages: MessageInit[]): Pr
     body.fill(0)
   }
   stream.end()
+}
+
+/** A list with a bad row, and two single sends that do not await it. `flush()` has to outlast them all. */
+const listAndSends: Send = (producer, messages, { wait }) => {
+  const listed = messages.slice(0, -2)
+  const refused: number[] = []
+  const onRefused = (_error: unknown, _message: unknown, index: number) => void refused.push(index)
+  const list = producer.sendBatch([...listed, { ...listed[0]!, body: '' }], { onRefused })
+  const singles = messages.slice(-2).map(message => producer.send(message))
+  let open = 1 + singles.length
+  for (const sent of [list, ...singles]) void Promise.allSettled([sent]).then(() => open--)
+  const check = (): unknown => open > 0 && wait.fail(new Violation('flush', `${open} sends have not ended`))
+  void producer
+    .flush()
+    .then(() => nextTurn())
+    .then(check)
+  // The broker may refuse further rows, which then have no result.
+  const resultAt = async (at: number) => (await list)[at - refused.filter(index => index < at).length]!
+  const outcomes = listed.map((_, at) => resultAt(at).then(result => (refused.includes(at) ? 'unknown' : result)))
+  return [...outcomes, ...singles]
 }
 
 /** Each sends all its messages at once, and gives an outcome for each. */
@@ -108,9 +129,10 @@ export async function send(
   // A list is not compressed, so with mixed bodies the broker would refuse many.
   const create = how === 'batch' || how === 'sendBatch' ? 'createMessage' : 'createMixedMessage'
   const messages = Array.from({ length: count }, (_, at) => world.model[create](at ? { topic: spec.topic } : spec))
-  if (how === 'keyed') for (const [at, message] of messages.entries()) message.key = `key-${at % 2}`
+  const isMixed = how === 'sendBatch' && count > 2 && count % 2 === 0
+  if (how === 'keyed' || isMixed) for (const [at, message] of messages.entries()) message.key = `key-${at % 2}`
   if (how === 'identified') for (const message of messages) message.deduplicationId = `id-${message.id}`
-  const sendAll: Send = SENDS[how]
+  const sendAll: Send = isMixed ? listAndSends : SENDS[how]
   const sends = sendAll(producer, messages.map(toInit), world).map((sent, at) => track(world, messages[at]!, sent))
   await world.wait.during('a send', Promise.all(sends))
   return messages

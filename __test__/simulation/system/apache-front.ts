@@ -20,7 +20,7 @@ const FEATURE_FIELDS = [
   'mayLackMembers'
 ]
 /** Apache's broker ignores these. With them, ours would check the order of sends and recognize their retries. */
-const SEND_FIELDS = ['series', 'producerId', 'retryAge', 'timeout']
+const SEND_FIELDS = ['series', 'producerId', 'retryAge']
 /** Apache's broker ignores these too. With them, ours would keep claims and generations, and free locks early. */
 const CONSUMER_FIELDS = ['claim', 'endsOnClose', 'take', 'withoutMembers', 'notifiesOnce', 'anyOrder']
 const RESPONSE_FLAG = 1

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { InvalidArgumentError } from '../../../ts/errors.js'
-import { checkBatch, encodeBatch } from '../../../ts/message/batch.js'
+import { bytesOfBody } from '../../../ts/message/batch.js'
 import { Message, withProperties } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
+import { Rows } from '../../../ts/producer/batch/rows.js'
+import { Draft } from '../../../ts/producer/send/content.js'
+import type { ProducerContext } from '../../../ts/producer/send/context.js'
 import { golden } from '../../support/golden.js'
 
 interface Element {
@@ -31,16 +34,23 @@ function readBatch(batch: Buffer): Element[] {
   return elements
 }
 
+function encodeBatch(messages: readonly Message[], maxMessageSize = 100_000) {
+  const context = { config: { maxMessageSize } } as ProducerContext
+  const rows = Rows.of({ context, draft: new Draft(), checkedTopic: topic => topic }, messages)
+  const content = rows.contentOf(rows.indexes, true)
+  return { body: bytesOfBody(content), uniqueIds: content.msgIds! }
+}
+
 const message = (init: object): Message => new Message({ topic: 'T', body: 'b', ...init })
 
 describe('a batch', () => {
   const messages = [0, 1, 2].map(index => {
-    const body = ['body 0', 'body 1', ''][index]!
+    const body = ['body 0', 'body 1', 'body 2'][index]!
     return new Message({ topic: 'T', body, flag: index, tags: `Tag${index}`, keys: `key${index}` })
   })
 
   it('has the layout of one made by Java, and unique ids besides', () => {
-    const { body, uniqueIds } = encodeBatch(messages, Date.now(), 1000)
+    const { body, uniqueIds } = encodeBatch(messages)
     const ours = readBatch(body)
     const java = readBatch(Buffer.from(golden('records.txt', 'batch'), 'hex'))
     assert.deepEqual(
@@ -52,7 +62,8 @@ describe('a batch', () => {
       assert.equal(element.properties.get('WAIT'), 'true')
       element.properties.delete('WAIT')
     }
-    assert.deepEqual(ours, java)
+    // Java's last body is empty, which no producer sends.
+    assert.deepEqual(ours, java.with(2, { ...java[2]!, body: 'body 2' }))
   })
 
   it('gives each message the properties it would have alone, whatever was before it', () => {
@@ -65,9 +76,9 @@ describe('a batch', () => {
       { tags: 'x'.repeat(2_000) },
       { tags: 'TagA' }
     ].map(message)
-    // Two milliseconds, and past the end of the counter, which has 16 bits.
+    // Past the end of the counter, which has 16 bits.
     for (let round = 0; round < 70_000 / kinds.length; round++) {
-      const { body, uniqueIds } = encodeBatch(kinds, Date.UTC(2024, 1, 3) + (round & 1), 100_000)
+      const { body, uniqueIds } = encodeBatch(kinds)
       const expected = uniqueIds.split(',').map((id, index) => decodeProperties(kinds[index]!.encodeProperties(id)))
       if (round < 4 || /(?:FFFF|0000)(?:,|$)/.test(uniqueIds)) {
         assert.deepEqual(
@@ -80,14 +91,11 @@ describe('a batch', () => {
 
   it('of messages whose properties are too long together is refused', () => {
     const long = message({ tags: 't'.repeat(20_000), keys: 'k'.repeat(13_000) })
-    assert.throws(
-      () => encodeBatch([message({}), long], Date.now(), 100_000),
-      /properties of the message take 33\d+ bytes/
-    )
+    assert.throws(() => encodeBatch([message({}), long]), /properties of the message take 33\d+ bytes/)
   })
 
   it('over the limit is refused and says by how much', () => {
-    assert.throws(() => encodeBatch(messages, Date.now(), 100), /3 messages takes \d+ bytes, but maxMessageSize is 100/)
+    assert.throws(() => encodeBatch(messages, 100), /3 messages takes \d+ bytes, but maxMessageSize is 100/)
   })
 
   const refused: [string, Message[], RegExp][] = [
@@ -101,7 +109,7 @@ describe('a batch', () => {
   for (const [what, given, text] of refused) {
     it(`of ${what} is refused`, () => {
       assert.throws(
-        () => checkBatch(given),
+        () => encodeBatch(given),
         (error: unknown) => error instanceof InvalidArgumentError && text.test(error.message)
       )
     })

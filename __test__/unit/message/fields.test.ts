@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Message, MessageExt, Producer, jsonSerializer } from '../../../ts/index.js'
 import type { MessageInit } from '../../../ts/index.js'
-import { toMessage } from '../../../ts/producer/send/content.js'
+import { toMessage } from '../../../ts/producer/send/sendable.js'
 import { MessageWritable } from '../../../ts/producer/writable.js'
 import { FROM_STORE } from '../../../ts/store/record-reader.js'
 import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
@@ -85,7 +85,7 @@ describe('what an object has besides the fields of a message', () => {
 
   it('does not keep a received message from being written to a stream', () => {
     const sent: Message[] = []
-    const stream = new MessageWritable(message => void sent.push(message), undefined, {})
+    const stream = new MessageWritable(message => void sent.push(toMessage(message, undefined)), undefined, {})
     const received = new MessageExt(recordsAt([5]), 0, FROM_STORE)
     stream.write(received)
     assert.deepEqual([sent[0]!.topic, sent[0]!.body], [received.topic, received.body])

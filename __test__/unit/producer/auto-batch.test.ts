@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { SendResult } from '../../../ts/client/send/result.js'
+import type { SendResult } from '../../../ts/client/send/model/result.js'
 import { AbortedError, ConnectionError, InvalidArgumentError, ProtocolError, SendError } from '../../../ts/errors.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { Message } from '../../../ts/message/message.js'

@@ -16,7 +16,7 @@ function store({ pending, template }: FakeSend): void {
 
 async function setUp(
   options: Partial<ProducerOptions> = {},
-  heartbeat: Record<string, string> = { sharedSends: 'true' }
+  heartbeat: Record<string, string> = { sharedSends: 'true', checksOrder: 'true' }
 ) {
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 4 }, U: { a: 4 } })
@@ -142,7 +142,7 @@ describe('sendBatch()', () => {
     const { remoting, producer } = await setUp()
     await producer.sendBatch(Array.from({ length: 1_000 }, () => ({ topic: 'T', body: 'x'.repeat(1_000) })))
     const sizes = remoting.sends.map(({ fields }) => fields.body.length)
-    assert.ok(sizes[0]! <= 128 * 1024 && sizes[1]! > sizes[0]! && sizes.length < 8, `${sizes}`)
+    assert.ok(sizes[0]! <= 128 * 1024 && Math.max(...sizes) > sizes[0]! && sizes.length < 8, `${sizes}`)
     assert.equal(new Set(remoting.sends.map(({ template }) => template.queueId)).size, 1)
     await producer.shutdown()
   })

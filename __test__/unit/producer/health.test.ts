@@ -7,6 +7,7 @@ import type { ProducerContext } from '../../../ts/producer/send/context.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { timers } from '../../../ts/timers.js'
 import { FakeRemoting, registryOf, routeBody } from '../../support/fakes/fake-remoting.js'
+import { refused } from '../../support/fakes/lists.js'
 import { until } from '../../support/until.js'
 
 const A = 'a:10911'
@@ -54,6 +55,19 @@ describe("a producer's health", () => {
     await using at = await started({ T: { a: 1 } }, { topics: ['T'] })
     const [during] = await Promise.all([at.producer.health(), at.producer.shutdown()])
     assert.deepEqual([during.healthy, (await at.producer.health()).state], [false, 'SHUTDOWN_ALREADY'])
+  })
+
+  it('is bad while a master keeps refusing the sends that wait for it', async t => {
+    await using at = await started({ T: { a: 1 } }, { topics: ['T'], sendMsgTimeout: 60_000 })
+    const store = at.remoting.onSend
+    at.remoting.onSend = send => refused(send, 14, 'the disk is full')
+    const sent = at.producer.send({ topic: 'T', body: 'x', orderingKey: 'k' })
+    await until('it has been refused twice', () => at.remoting.sends.length > 2)
+    advance(t, 1_000)
+    assert.match(`${(await at.producer.health()).error}`, /no working master.*the disk is full/)
+    at.remoting.onSend = store
+    await sent
+    assert.equal((await at.producer.health()).healthy, true)
   })
 
   it('lists the topics by the names that the program uses, and their masters', async () => {

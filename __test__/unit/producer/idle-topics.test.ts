@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { IDLE_MS, IdleMap } from '../../../ts/client/idle-map.js'
-import { RetryTimer } from '../../../ts/client/send/retry-timer.js'
-import { SendQueues } from '../../../ts/client/send/send-queues.js'
+import { RetryTimer } from '../../../ts/client/send/flow/clock.js'
+import { Lanes } from '../../../ts/client/send/lane.js'
+import type { SendContext } from '../../../ts/client/send/transport/transport.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
@@ -84,8 +85,9 @@ describe("a producer's topic", () => {
 describe('a send queue', () => {
   it('is forgotten when it is idle and empty, and its successor continues above its last number', t => {
     mockTimers(t)
-    const sendQueues = new SendQueues(new RetryTimer())
-    const of = (topic: string) => sendQueues.of(new MessageQueue(topic, 'a', 0))
+    // A logical queue has no broker of its own, so its lane reads only these fields.
+    const lanes = new Lanes({ retryTimer: new RetryTimer(), table: { wireTopic: String } } as unknown as SendContext)
+    const of = (topic: string) => lanes.of(new MessageQueue(topic, '__syslo__', 0)).queue
     const [idle, busy] = [of('Idle'), of('Busy')]
     for (let count = 0; count < 5; count++) idle.sequence.advance()
     busy.attemptBegan('a:10911')

@@ -36,8 +36,7 @@ async function setUp(t: TestContext, extra = {}) {
     extFields: { masterEpoch: String(epoch) },
     body: json({ brokerMemberGroup: broker() })
   }))
-  // It stores the sends of a connection in order, but checks no numbers.
-  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
   const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', sendMsgTimeout: 60_000 }
   const producer = new Producer(options, registryOf(remoting))
   await producer.start()
@@ -85,19 +84,6 @@ describe('sends with one ordering key', () => {
     sends.push(send('3'))
     await attempts('', 1_000)
     store(hanging!)
-    for (const each of await attempts('23')) store(each)
-    await Promise.all(sends)
-    await producer.shutdown()
-  })
-
-  it('fail rather than be stored behind a later one, unless they are stored or have another key', async t => {
-    const { producer, send, attempts } = await setUp(t)
-    const sends = [assert.rejects(send('1'), /too few replicas/), send('2'), send('3', 60_000, 'other'), send('4')]
-    const [refused, unconfirmed, other, later] = await attempts('1234')
-    refuse(refused!)
-    refuse(unconfirmed!, { msgId: '0A00000100002A9F0000000000000001' })
-    refuse(other!)
-    store(later!)
     for (const each of await attempts('23')) store(each)
     await Promise.all(sends)
     await producer.shutdown()

@@ -109,7 +109,7 @@ describe('the queues of a list', () => {
     const { remoting, producer } = await setUp(t, { brokers: { a: 32 } })
     producer.sendBatch(keyed(64, 32, 50_000)).catch(() => undefined)
     await settle()
-    producer.send({ ...keyed(32, 32).at(-1)!, flag: 99 }).catch(() => undefined)
+    producer.send({ ...keyed(32, 32).at(-1)!, orderingKey: 'of no list', flag: 99 }).catch(() => undefined)
     await settle()
     assert.deepEqual(remoting.sends.map(flagsOf), [[0, 32], [1, 33], [99]])
   })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
-import type { SendResult } from '../../../ts/client/send/result.js'
+import type { SendResult } from '../../../ts/client/send/model/result.js'
 import { ConnectionError } from '../../../ts/errors.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { Message } from '../../../ts/message/message.js'
@@ -53,7 +53,7 @@ function queueIds(results: readonly SendResult[]): number[] {
 describe('an ordering key', () => {
   it('sends messages to the queue that Java chooses for it, in every form of send', async () => {
     const { remoting, producer } = await setUp()
-    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
     const expected = KEYS.map(queueIdOf)
     assert.ok(new Set(expected).size > 1)
     for (const message of keyed(KEYS)) await producer.send(message)

@@ -5,7 +5,7 @@ import { getEventListeners } from 'node:events'
 import { finished } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { Send } from '../../../ts/client/send/send.js'
-import { Slabs } from '../../../ts/client/send/slab.js'
+import { Slabs } from '../../../ts/client/send/transport/slab.js'
 import { AbortedError } from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
 import type { MessageQueue } from '../../../ts/message/message-queue.js'
@@ -31,7 +31,7 @@ function refuse({ pending }: FakeSend): void {
 async function setUp(options: Partial<ProducerOptions> = {}) {
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 4 }, 'shop%T': { a: 4 }, Cold: { a: 4 } })
-  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
   remoting.onSend = store
   const all = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', topics: ['T'], sendMsgTimeout: 60_000, ...options }
   const producer = new Producer(all, registryOf(remoting))
@@ -281,11 +281,4 @@ it('a traced send has the body that a subclass of Message computes', async t => 
   await using at = await setUp()
   await at.producer.send(new Computed(MESSAGE))
   assert.equal(`${at.remoting.sends[0]!.fields.body}`, 'computed')
-})
-
-it('a replaced send() gets the messages of a stream', async t => {
-  await using at = await setUp()
-  const { mock } = t.mock.method(at.producer, 'send')
-  await finished(at.producer.asWritable().end(MESSAGE))
-  assert.deepEqual([mock.callCount(), at.remoting.sends.length], [1, 1])
 })

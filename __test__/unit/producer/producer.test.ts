@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { describe, it } from 'node:test'
 import { gunzipSync, inflateSync } from 'node:zlib'
-import type { SendResult } from '../../../ts/client/send/result.js'
+import type { SendResult } from '../../../ts/client/send/model/result.js'
 import {
   ClientStateError,
   ConfigError,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { SendResult } from '../../../ts/client/send/result.js'
+import type { SendResult } from '../../../ts/client/send/model/result.js'
 import type { RocketMQError } from '../../../ts/errors.js'
 import {
   AbortedError,

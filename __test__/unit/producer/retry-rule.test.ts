@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { outcomeOfError } from '../../../ts/client/send/outcome.js'
-import { type Decision, type Situation, decide, kindOf } from '../../../ts/client/send/retries.js'
+import { outcomeOfError } from '../../../ts/client/send/model/errors.js'
+import { type Decision, type Situation, decide, kindOf } from '../../../ts/client/send/model/retries.js'
 import { BrokerError, BusyError, ConnectionError, ProtocolError, TimeoutError } from '../../../ts/errors.js'
 import { repositoryRoot } from '../../support/repository.js'
 
 const USUAL: Situation = {
   kind: 'temporary',
   mayDuplicate: false,
-  mayReorder: false,
+  wouldBeCutOff: false,
   needsPause: false,
   leftMs: 3_000,
   retries: 2,
@@ -28,7 +28,7 @@ const SITUATIONS: Record<string, Partial<Situation>[]> = {
     { leftMs: 0 },
     { isUnobserved: true, kind: 'unreachable' }
   ],
-  'A retry would be stored behind a later message with the same key': [{ mayReorder: true }],
+  'The broker has refused it, and the time that is left would not do for another refusal': [{ wouldBeCutOff: true }],
   "The broker has refused the message because of a quota's rate limit": [],
   "The refusal is permanent, or the send's fixed queue no longer exists": [
     { kind: 'permanent' },

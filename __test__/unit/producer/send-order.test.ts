@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
-import { finished } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { InvalidArgumentError, SendError, TimeoutError } from '../../../ts/errors.js'
@@ -13,6 +12,8 @@ import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { until } from '../../support/until.js'
+import { warmProducer } from '../../support/fakes/apache-producer.js'
+import { refused } from '../../support/fakes/lists.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const binding = createRequire(__filename)('#binding') as {
@@ -227,22 +228,17 @@ describe('a oneway message', () => {
   })
 })
 
-describe('a stream with ordering keys, on a broker that checks no order,', () => {
-  for (const autoBatch of [false, true]) {
-    it(`repeats its refused ${autoBatch ? 'batches' : 'sends'} in a series of their own`, async () => {
-      const { remoting, producer } = await setUp({ autoBatch })
-      const store = remoting.onSend
-      remoting.onSend = () => undefined
-      const streams = [producer.asWritable({ topic: 'T' }), producer.asWritable({ topic: 'T' })]
-      for (const [index, stream] of streams.entries()) stream.end({ body: 'keyed', orderingKey: `k${index}` })
-      await until('both are sent', () => remoting.sends.length === 2)
-      remoting.onSend = store
-      const refusal = { code: 2, remark: '[QUOTA sendBytesPerSecond]', extFields: {}, body: Buffer.alloc(0) }
-      for (const { pending } of remoting.sends.slice()) pending.onResponse(refusal as never)
-      await Promise.all(streams.map(stream => finished(stream)))
-      const series = remoting.sends.map(({ fields }) => fields.series)
-      assert.equal(new Set(series.filter(each => each! > 0)).size, 4, `${series}`)
-      await producer.shutdown()
-    })
+it("one one-way send a second asks Apache's broker for a response, so that a lasting refusal is reported", async t => {
+  mockTimers(t)
+  const reports: string[] = []
+  const { remoting, producer } = await warmProducer({ onError: ({ message }) => void reports.push(message) })
+  remoting.onSend = send => refused(send, 16, 'no permission')
+  for (let count = 0; count < 15; count++) {
+    await producer.sendOneway({ topic: 'T', body: 'b' })
+    await settle()
+    t.mock.timers.tick(100)
   }
+  await producer.shutdown()
+  assert.deepEqual([remoting.onewaySends.length, remoting.sends.length], [14, 1])
+  assert.match(reports.join(), /a one-way send to broker a .*topic T.*no permission/)
 })

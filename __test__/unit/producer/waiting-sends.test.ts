@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
-import type { SendResult } from '../../../ts/client/send/result.js'
+import type { SendResult } from '../../../ts/client/send/model/result.js'
 import type { RocketMQError } from '../../../ts/errors.js'
 import { AbortedError, ConnectionError, RouteError, SendError, TimeoutError } from '../../../ts/errors.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
@@ -81,7 +81,7 @@ describe('a send that finds no broker', () => {
   it('keeps its place among those with its ordering key, whichever fails first or comes later', async () => {
     const outage = new Outage()
     const { remoting } = outage
-    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+    remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true', checksOrder: 'true' } }))
     const producer = await outage.start({ topics: ['One'] })
     await settle()
     const send = (body: string) => producer.send({ topic: 'One', orderingKey: 'k', body })

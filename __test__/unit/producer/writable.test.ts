@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
-import type { SendResult } from '../../../ts/client/send/result.js'
-import type { ResultListener } from '../../../ts/client/send/types.js'
+import type { SendResult } from '../../../ts/client/send/model/result.js'
+import type { ResultListener } from '../../../ts/client/send/model/plan.js'
 import {
   BrokerError,
   ConfigError,
@@ -13,6 +13,8 @@ import {
   WriteError
 } from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
+import type { SendCall } from '../../../ts/producer/send/arguments.js'
+import { type Sendable, toMessage } from '../../../ts/producer/send/sendable.js'
 import { MessageWritable } from '../../../ts/producer/writable.js'
 import type { WritableOptions } from '../../../ts/producer/writable.js'
 import { settle } from '../../support/fakes/fake-remoting.js'
@@ -26,7 +28,9 @@ interface Sent {
 
 function streamOf(options: WritableOptions): { stream: MessageWritable; sent: Sent[] } {
   const sent: Sent[] = []
-  const send = (message: Message, _bulk: unknown, listener: ResultListener<SendResult>): void => {
+  const send = (given: Sendable, { topic }: SendCall, listener: ResultListener<SendResult>): void => {
+    const message = toMessage(given.topic === undefined ? ({ ...given, topic } as Sendable) : given, undefined)
+    listener.onRead!(message.topic, message.body.length)
     const acknowledge = () => listener.notify(undefined, {} as SendResult)
     sent.push({ message, acknowledge, fail: error => listener.notify(error as RocketMQError, undefined) })
   }

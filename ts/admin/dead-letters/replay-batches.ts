@@ -123,7 +123,7 @@ export class ReplayBatches {
       // Single sends can avoid a broker that does not respond, and report it if they cannot.
       await features.learnMore(address, CLIENT_INNER_PRODUCER_GROUP, timeoutMs).catch(() => undefined)
     }
-    return features.of(address)?.checksOrder === true
+    return features.of(address)?.isOwn === true
   }
 }
 

@@ -1,5 +1,5 @@
 /** Turns a stored message into the send that brings it back. */
-import { SendContent } from '../../client/send/content.js'
+import { SendContent } from '../../client/send/model/content.js'
 import { parsePriority } from '../../message/job-fields.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst, RESERVED_PROPERTIES, encodeProperty } from '../../message/properties.js'

@@ -1,6 +1,6 @@
 import type { TopicConfig } from '../../admin/topics/topic-settings.js'
-import { byPriority, fixedQueue } from '../../client/send/choose-queue.js'
-import type { SendContent } from '../../client/send/content.js'
+import { byPriority, fixedQueue } from '../../client/send/route/choose-queue.js'
+import type { SendContent } from '../../client/send/model/content.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'

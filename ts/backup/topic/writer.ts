@@ -2,12 +2,13 @@
 import type { TopicConfig } from '../../admin/topics/topic-settings.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import { INNER_SEND_SETTINGS } from '../../client/inner-producer.js'
-import { BackPressure } from '../../client/send/back-pressure.js'
-import { Bulk } from '../../client/send/bulk.js'
-import { PublishTable } from '../../client/send/publish-table.js'
-import type { SendResult } from '../../client/send/result.js'
+import { BackPressure } from '../../client/send/flow/back-pressure.js'
+import { Bulk } from '../../client/send/flow/bulk.js'
+import type { SendContent } from '../../client/send/model/content.js'
+import { SendPlan } from '../../client/send/model/plan.js'
+import type { SendResult } from '../../client/send/model/result.js'
+import { PublishTable } from '../../client/send/route/publish-table.js'
 import { Sender } from '../../client/send/sender.js'
-import type { SendContent } from '../../client/send/content.js'
 import { asRocketMQError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -96,7 +97,7 @@ export class TopicWriter implements AsyncDisposable {
     await this.#sender.table.find(topic)
     for (const { address } of masters) {
       if (features.of(address) === undefined) await features.learnMore(address, PRODUCER_GROUP, ATTEMPT_MS)
-      if (features.of(address)?.checksOrder !== true) this.#depth = 1
+      if (features.of(address)?.isOwn !== true) this.#depth = 1
     }
   }
 
@@ -159,7 +160,7 @@ export class TopicWriter implements AsyncDisposable {
     const sends = []
     for (const { content, reconsumeTimes } of waiting) {
       const unusualFields = reconsumeTimes > 0 ? { reconsumeTimes } : undefined
-      sends.push(this.#sender.send(content, { mq, bulk: this.#bulk, unusualFields }, 'promise'))
+      sends.push(this.#sender.send(content, SendPlan.of({ mq, bulk: this.#bulk, unusualFields })))
       if (sends.length === this.#depth || content.bodyBytes > LARGE_BYTES) break
     }
     const outcomes = await Promise.allSettled(sends)

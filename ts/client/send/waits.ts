@@ -6,16 +6,17 @@
  *
  * @packageDocumentation
  */
-import { type RocketMQError, ConnectionError, TimeoutError } from '../../errors.js'
-import type { BrokerBatcher } from './broker-batcher.js'
-import { kindOf } from './broker-faults.js'
+import { ConnectionError, type RocketMQError, TimeoutError } from '../../errors.js'
+import { isShortBacklog } from '../../message/compressor.js'
 import { needsLiteSettings } from '../broker-features.js'
-import { type SendContent, isLiteHalf } from './content.js'
-import type { Destination } from './destination.js'
-import { turnError, unknownTypeError, unsentError } from './failure.js'
-import type { SendMode } from './retries.js'
-import type { Sender } from './sender.js'
-import type { SendPlan } from './types.js'
+import type { Gate } from './flow/window.js'
+import type { Broker, Lane, LaneContext, SendView } from './lane.js'
+import { type SendContent, turnKeysOf } from './model/content.js'
+import { heldKeyError, turnError, unknownTypeError, unsentError } from './model/errors.js'
+import type { Binding, SendPlan } from './model/plan.js'
+import { sendKindOf } from './route/broker-faults.js'
+import { MAX_SMALL_BODY_BYTES } from './transport/positions.js'
+import { type Master, type SendContext, isAutoBatched } from './transport/transport.js'
 
 /**
  * When a wait ends, if what it is for does not come.
@@ -36,23 +37,26 @@ import type { SendPlan } from './types.js'
  */
 export type WaitLimit = 'timeout' | 'mostOfTimeout' | 'stall' | 'shutdown' | 'none'
 
-type WaitError = (sender: Sender, topic: string, destination: Destination, timeoutMs: number) => RocketMQError
+type WaitError = (context: SendContext, topic: string, lane: Lane | undefined, timeoutMs: number) => RocketMQError
 
 /** The limits are for a single send, for a bulk send (of a stream or `sendBatch()`), and for a one-way send. */
 type Row = readonly [single: WaitLimit, bulk: WaitLimit, oneway: WaitLimit, error: WaitError]
 
-const noRoom: WaitError = ({ backPressure }, _topic, _place, ms) =>
+const noRoom: WaitError = ({ backPressure }, _topic, _lane, ms) =>
   backPressure.busy(`waited ${ms} ms under back-pressure`)
-const unsent: WaitError = ({ instance }, topic, { mq }, ms) => unsentError(instance, topic, mq, ms)
-const noType: WaitError = (sender, topic, destination, ms) =>
-  sender.table.get(topic) === undefined ? unsent(sender, topic, destination, ms) : unknownTypeError(topic, ms)
-const behindKey: WaitError = (_sender, topic, { brokerName }, ms) => turnError(topic, brokerName, ms)
+const unsent: WaitError = ({ instance }, topic, lane, ms) => unsentError(instance, topic, lane?.mq, ms)
+const noType: WaitError = (context, topic, lane, ms) =>
+  context.table.get(topic) === undefined ? unsent(context, topic, lane, ms) : unknownTypeError(topic, ms)
+const behindCall: WaitError = (_context, topic, _lane, ms) => heldKeyError(topic, ms)
+const behindKey: WaitError = (_context, topic, lane, ms) => turnError(topic, lane!.brokerName, ms)
 
 /** The waits, in the order in which a send meets them. */
 const WAITS = {
+  /** An earlier call that holds its key (`HeldKeys`). */
+  call: ['timeout', 'none', 'timeout', behindCall],
   /**
    * The producer's back-pressure. With `onBackPressure: 'fail'` the send fails at once. So does one that only
-   * a failed master could take, once half of a limit is used (`Sender.crowdsOutOthers`).
+   * a failed master could take, once half of a limit is used (`Lanes.crowdsOutOthers`).
    */
   room: ['timeout', 'none', 'timeout', noRoom],
   /** Whether its topic has priorities, if it or an earlier send has a priority. */
@@ -85,16 +89,13 @@ const WAITS = {
   window: ['mostOfTimeout', 'stall', 'shutdown', unsent],
   /** The earlier sends to its queue, while one of them waits or is repeated. */
   earlier: ['timeout', 'stall', 'shutdown', unsent],
-  /**
-   * The request in flight with its key, on a broker that checks no order. A send that may be in a list waits in the
-   * next list of its key, and needs no state of its own for that.
-   */
+  /** The request in flight with its key, on a broker that checks no order. The transport carries this wait out. */
   key: ['timeout', 'stall', 'shutdown', behindKey]
 } as const satisfies Record<string, Row>
 
 export type Wait = keyof typeof WAITS
 
-export function limitOf(wait: Wait, mode: SendMode, { bulk }: SendPlan): WaitLimit {
+export function limitOf(wait: Wait, { mode, bulk }: SendPlan): WaitLimit {
   const [ofSingle, ofBulk, ofOneway] = WAITS[wait]
   if (bulk !== undefined) return ofBulk
   return mode === 'oneway' ? ofOneway : ofSingle
@@ -105,40 +106,69 @@ export function errorOf(wait: Wait, ...about: Parameters<WaitError>): RocketMQEr
   return WAITS[wait][3](...about)
 }
 
-/** The first wait of a new send before it gets a queue. */
-export function waitForQueue(sender: Sender, { topic }: SendContent, plan: SendPlan, mode: SendMode): Wait | undefined {
-  if (sender.backPressure.isFullFor(mode)) return 'room'
-  if (plan.keepsPriority !== undefined) return 'type'
-  return sender.routeOf(topic) === undefined ? 'route' : undefined
+/** The first wait of a new send before it needs its route. */
+export function waitForRoute(
+  { heldKeys, backPressure }: LaneContext,
+  content: SendContent,
+  plan: SendPlan
+): Wait | undefined {
+  if (!heldKeys.isEmpty && !plan.holdsKeys && heldKeys.has(content.topic, turnKeysOf(content))) return 'call'
+  if (backPressure.isFullFor(plan.mode === 'oneway')) return 'room'
+  return plan.keepsPriority === undefined ? undefined : 'type'
 }
 
-/** The first wait of a send that has its queue. */
-export function waitOf(
-  sender: Sender,
+/** The first wait of a send on its lane. Without one, the lane is clear. @param master the lane's */
+export function waitOnLane(
+  lane: Lane,
+  master: Master,
+  binding: Binding,
   content: SendContent,
-  plan: SendPlan,
-  mode: SendMode,
-  destination: Destination
+  plan: SendPlan
 ): Wait | undefined {
-  const { batcher, queue } = destination
-  const { address, features, window } = batcher.master
-  const { topic } = content
-  const isBulk = plan.bulk !== undefined
+  const { address, window } = master
+  const isOneway = plan.mode === 'oneway'
   if (address === undefined) return 'master'
-  if (batcher.isHeld && sender.instance.sendHealth.holds(address, kindOf(sender, content, plan), sender.isClosing))
-    return 'health'
-  if (content.compress && sender.compressesFirst(content, plan, mode, batcher)) return 'compression'
-  const isJavaBatch = content.batch || sender.isAutoBatched(content)
+  const isUsual = master.sharesFrames && !content.compress && !master.quotas.isInUse && master.health.holdsNone
+  const wait = isUsual ? undefined : waitForBroker(lane.broker, master, content, plan)
+  if (wait !== undefined) return wait
+  if ((plan.bulk !== undefined || isOneway || window.isBusy) && !window.gate.isOpen) return 'window'
+  return lane.queue.lets(address, !isOneway && binding !== 'none') ? undefined : 'earlier'
+}
+
+function waitForBroker(broker: Broker, master: Master, content: SendContent, plan: SendPlan): Wait | undefined {
+  const { context } = broker.link
+  const isBulk = plan.bulk !== undefined
+  if (master.health.isHeld(master.address) && isHeld(context, master.address!, content, plan)) return 'health'
+  if (content.compress && compressesFirst(context, content, plan, master)) return 'compression'
+  const lacking = master.sharesFrames ? undefined : lackOf(context, master, content, isBulk)
+  return lacking ?? (plan.mode === 'oneway' ? undefined : paceOf(broker, master, content, isBulk))
+}
+
+/** Whether a send waits for its compressed body. Otherwise the addon compresses that with the rest of its batch. */
+export function compressesFirst(context: SendContext, content: SendContent, plan: SendPlan, master?: Master): boolean {
+  const { instance, settings, backPressure } = context
+  if (!content.compress) return false
+  // It may have to go into a list with the later sends of its key, and the addon compresses no body in a list.
+  if (content.mayCombine && turnKeysOf(content) !== undefined && master?.mayReorder === true) return true
+  const isOwnRequest = plan.unusualFields !== undefined || content.reply || instance.remoting.hasHooks
+  if (isOwnRequest || plan.observer?.hasHooks === true) return true
+  if (plan.mode === 'oneway' || content.bodyBytes > MAX_SMALL_BODY_BYTES) return true
+  // A batch holds up all later ones to its broker, and its wait counts as time of the request.
+  const { compressType, compressLevel, sendMsgMaxTimeoutPerRequest } = settings
+  return sendMsgMaxTimeoutPerRequest >= 0 || !isShortBacklog(compressType, compressLevel, backPressure.bytes)
+}
+
+function isHeld(context: SendContext, address: string, content: SendContent, plan: SendPlan): boolean {
+  return context.instance.sendHealth.holds(address, sendKindOf(context, content, plan), context.isClosing)
+}
+
+/** What has to be found out about a broker that may be Apache's. */
+function lackOf(context: SendContext, master: Master, content: SendContent, isBulk: boolean): Wait | undefined {
+  const { features } = master
+  const isJavaBatch = content.batch || isAutoBatched(context, content)
   if (features === undefined && (isBulk || isJavaBatch || dependsOnBroker(content))) return 'features'
   if (content.liteTopic !== undefined && (features === undefined || needsLiteSettings(features))) return 'features'
-  if (features?.isOwn === undefined && isLiteHalf(content)) return 'features'
-  if (isJavaBatch && sender.queueTypes.isUnknown(batcher.master, topic)) return 'queueType'
-  const pace = mode === 'oneway' ? undefined : paceOf(batcher, content, isBulk)
-  if (pace !== undefined) return pace
-  if ((isBulk || mode === 'oneway' || window.isBusy) && !window.gate.isOpen) return 'window'
-  if (!queue.lets(address, mode !== 'oneway' && !destination.mayMove)) return 'earlier'
-  if (!batcher.takesTurn(queue, content)) return undefined
-  return mode === 'oneway' || !batcher.isListed(content) ? 'key' : undefined
+  return isJavaBatch && context.queueTypes.isUnknown(master, content.topic) ? 'queueType' : undefined
 }
 
 /** An old broker would deliver a timer at once, and ignore the request for a deduplication id. */
@@ -146,23 +176,36 @@ function dependsOnBroker({ timer, deduplicationIds }: SendContent): boolean {
   return timer || deduplicationIds !== undefined
 }
 
-function paceOf({ quotas, listSupport }: BrokerBatcher, content: SendContent, isBulk: boolean): Wait | undefined {
-  if (quotas.waitMs(content.topic) > 0) return 'quota'
-  if (listSupport.closedGate(content) !== undefined) return 'firstResponse'
-  return isBulk && quotas.allowanceOf(content.topic)?.gate.isOpen === false ? 'allowance' : undefined
+function paceOf({ link, lists }: Broker, master: Master, content: SendContent, isBulk: boolean): Wait | undefined {
+  const { quotas } = link
+  if (quotas.isInUse && quotas.waitMs(content.topic) > 0) return 'quota'
+  if (!master.sharesFrames && lists.support.closedGate(content, master) !== undefined) return 'firstResponse'
+  return isBulk && quotas.isInUse && quotas.allowanceOf(content.topic)?.gate.isOpen === false ? 'allowance' : undefined
+}
+
+/** The gate that opens when a wait ends, if one does. */
+export function gateOf(wait: Wait | undefined, { broker, master }: Lane, content: SendContent): Gate | undefined {
+  if (wait === 'firstResponse') return broker.lists.support.closedGate(content, master)
+  if (wait === 'allowance') return broker.link.quotas.allowanceOf(content.topic)!.gate
+  return wait === 'window' ? master.window.gate : undefined
+}
+
+/** Whether a send has reached the limit `shutdown`. */
+export function delaysShutdown({ lane, content }: SendView, timeoutMs: number): boolean {
+  const needsTurn = lane?.master.mayReorder === true && turnKeysOf(content) !== undefined
+  return needsTurn && lane.broker.link.isSilentAtShutdown(timeoutMs)
 }
 
 /** The lookup that ends a wait, if one does. Concurrent lookups of one thing share their request. */
 export function lookupFor(
   wait: Wait | undefined,
-  { table, instance, settings, queueTypes }: Sender,
-  topic: string,
-  destination: Destination
+  { context, content: { topic }, lane }: SendView
 ): ((timeoutMs: number) => Promise<unknown>) | undefined {
+  const { table, instance, settings, queueTypes } = context
   if (wait === 'route') return timeoutMs => table.find(topic, timeoutMs)
-  if (wait === 'master') return () => table.useMaster(destination.mq!)
+  if (wait === 'master') return () => table.useMaster(lane!.mq)
   if (wait !== 'features' && wait !== 'queueType') return undefined
-  const address = destination.batcher.master.address!
+  const address = lane!.master.address!
   if (wait === 'queueType') return timeoutMs => queueTypes.find(address, topic, timeoutMs).catch(throwAsOutage)
   return timeoutMs => instance.features.learnMore(address, settings.producerGroup, timeoutMs).catch(throwAsOutage)
 }

@@ -1,5 +1,5 @@
 import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
-import { outcomeOfError } from '../../client/send/outcome.js'
+import { outcomeOfError } from '../../client/send/model/errors.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { BrokerError, ClientStateError, InvalidArgumentError, asRocketMQError, firstOf, toError } from '../../errors.js'

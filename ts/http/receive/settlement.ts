@@ -1,5 +1,5 @@
 /** Settles the deliveries of one request, and explains its failures to the caller. */
-import { outcomeOfError } from '../../client/send/outcome.js'
+import { outcomeOfError } from '../../client/send/model/errors.js'
 import { ExpiredError, Receipts, UnchangedError, UnconfirmedError } from '../../consumer/pop/receipts.js'
 import type { Delivery } from '../../consumer/pop/receipts.js'
 import { BrokerError, RocketMQError } from '../../errors.js'

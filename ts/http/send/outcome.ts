@@ -1,6 +1,6 @@
 /** What a caller is told about a send. */
-import type { SendResult } from '../../client/send/result.js'
-import { SendStatus } from '../../client/send/result.js'
+import type { SendResult } from '../../client/send/model/result.js'
+import { SendStatus } from '../../client/send/model/result.js'
 import { RocketMQError } from '../../errors.js'
 import { Problem, problemOf } from '../problem.js'
 

@@ -1,14 +1,25 @@
+import type { SendResult } from '../../client/send/model/result.js'
 import { type RocketMQError, SendError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { SendOptions } from '../types.js'
-import type { SendResult } from '../../client/send/result.js'
+import type { OnRefused } from './rows.js'
 
-/** Options of `sendBatch()`. `timeoutMs` is how long each request may go without progress. */
+/**
+ * Options of `sendBatch()`. `timeoutMs` is a deadline for the whole list. Without it, the list takes as long as it
+ * makes progress.
+ */
 export interface SendBatchOptions extends SendOptions {
   /** The queue for all messages. @default by `orderingKey`, else round-robin per request */
   readonly messageQueue?: MessageQueue | undefined
   /** Maximum size of a request body, in bytes. @default the producer's `maxMessageSize` */
   readonly maxBytes?: number | undefined
+  /**
+   * Takes each message that is invalid, or that the broker refuses as illegal or too large, with its index in the
+   * input. The others are sent, and only they have results. `sendBatch()` awaits a promise that it returns, and fails
+   * with what it throws.
+   * @default such a message fails the list
+   */
+  readonly onRefused?: OnRefused | undefined
 }
 
 /** `sendBatch()` failed after some of the messages were stored. `cause` is the error of the failed request. */

@@ -1,17 +1,19 @@
-import { Backlog } from '../../client/send/bulk.js'
-import { noteMayBeStored } from '../../client/send/outcome.js'
-import type { PublishTable } from '../../client/send/publish-table.js'
-import type { SendResult } from '../../client/send/result.js'
-import { RocketMQError } from '../../errors.js'
-import { type Message, idToCheck, liteTopicOf, priorityOf } from '../../message/message.js'
+import { abortable } from '../../abort-listeners.js'
+import { Backlog } from '../../client/send/flow/bulk.js'
+import { noteMayBeStored } from '../../client/send/model/errors.js'
+import type { SendResult } from '../../client/send/model/result.js'
+import { isAway } from '../../client/send/route/choose-queue.js'
+import type { PublishTable } from '../../client/send/route/publish-table.js'
+import { RocketMQError, SendError, asRocketMQError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import type { SendArguments } from '../send/arguments.js'
-import { hasLiteTopic } from '../send/content.js'
-import { hasJobFields } from '../send/job-fields.js'
+import type { SendCall } from '../send/arguments.js'
 import type { Sending } from '../send/sending.js'
-import { ListParts } from './list-parts.js'
+import { ListInput } from './list-input.js'
+import { ListLimit } from './list-limit.js'
+import { type List, ListParts } from './list-parts.js'
 import { ListProgress } from './list-progress.js'
+import { type OnRefused, Rows } from './rows.js'
 import { PartialBatchError } from './send-batch.js'
 
 /** For each broker. */
@@ -24,41 +26,78 @@ type Destination = MessageQueue | string | undefined
 type Group = readonly [Destination, readonly number[]]
 
 /**
- * The requests of `sendBatch()`, for messages that were checked. Those of each destination are sent in order, and a
- * failure leaves no gap among them. Destinations do not wait for each other's responses.
+ * The work of `sendBatch()`. The requests of each destination are sent in order, and a failure leaves no gap among
+ * them. Destinations do not wait for each other's responses.
  *
  * @returns the results, in input order
  * @throws PartialBatchError if a request fails and another succeeded; otherwise the first error
  */
 export async function sendList<Body>(
   sending: Sending<Body>,
-  given: readonly Message[],
-  args: SendArguments,
-  maxBytes: number
+  given: Iterable<unknown>,
+  givenCall: SendCall,
+  maxBytes: number,
+  onRefused: OnRefused | undefined
 ): Promise<SendResult[]> {
-  const list = given.some(hasJobFields) ? await sending.jobFields.forBatches(given, args) : given
-  const { table, sender } = sending.context
-  const { topic } = list[0]!
-  const isLite = list.some(hasLiteTopic)
-  const needsRoute = !isLite && args.mq === undefined && list.some(hasDestination)
-  const info = needsRoute ? (table.get(topic) ?? (await table.find(topic))) : undefined
-  const groups = groupBy(list.keys(), index =>
-    isLite ? liteTopicOf(list[index]!) : info && destinationOf(list[index]!, info)
-  )
-  const byBroker = groupBy<Group, string | undefined>(
-    groups,
-    ([, [first]]) => info && homeOf(list[first!]!, info, table)
-  )
-  // Messages of lite topics go one by one, because Apache's broker acknowledges a batch of them and never delivers it.
-  const partBytes = isLite ? 0 : maxBytes
-  const progress = new ListProgress(sending.context, args.bulk?.waitsForQuota ?? false)
+  const input = new ListInput(sending, given, onRefused)
+  const progress = new ListProgress(sending.context, givenCall.bulk?.waitsForQuota ?? false)
   const results: SendResult[] = []
+  // An import passes its own bulk, and has no deadline.
+  using limit = new ListLimit(givenCall.signal, givenCall.bulk === undefined ? givenCall.timeoutMs : undefined)
+  const call = givenCall.with({ signal: limit.signal, holdsKeys: true })
+  let { rows } = input
+  progress.holdKeys(rows)
+  try {
+    const turn = progress.turn()
+    if (turn !== undefined) await abortable(`the send to topic ${rows.topic}`, turn, call.signal)
+    if (rows.hasJobFields) rows = Rows.of(sending, await sending.jobFields.forBatches(rows.messages, call))
+    // Messages of lite topics go one by one, because Apache's broker acknowledges a batch of them and never delivers
+    // it.
+    const list = {
+      sending,
+      rows,
+      progress,
+      maxBytes: rows.hasLiteTopic ? 0 : maxBytes,
+      results,
+      onRefused: input.refuse
+    }
+    if (rows.count > 0) await sendRows(list, call)
+  } catch (cause) {
+    progress.failure ??= { cause }
+  }
+  progress.releaseKeys(call.signal?.aborted === true ? undefined : outageIn(progress.failure?.cause))
+  const failure = progress.failure ?? (await input.refusalFailure())
+  if (failure === undefined) return onRefused === undefined ? results : Object.values(results)
+  const cause = limit.errorFor(failure.cause, rows.topic)
+  // It stands for all of them.
+  if (cause instanceof RocketMQError) noteMayBeStored(cause, progress.mayHaveStoredFailed)
+  const stored = Object.keys(results).map(row => input.indexOf(Number(row)))
+  if (stored.length === 0) throw cause
+  throw new PartialBatchError(rows.topic, Object.values(results), input.count, asRocketMQError(cause), stored)
+}
+
+/** A list fails with a temporary error only after it has waited for its broker for as long as it may. */
+function outageIn(error: unknown): RocketMQError | undefined {
+  return error instanceof SendError && error.retryable && error.quota === undefined ? error : undefined
+}
+
+async function sendRows<Body>(list: List<Body>, call: SendCall): Promise<void> {
+  const { rows, progress } = list
+  const { table, sender } = list.sending.context
+  const { topic } = rows
+  const needsRoute = rows.hasDestinations && !rows.hasLiteTopic && call.mq === undefined
+  const info = needsRoute
+    ? (table.get(topic) ?? (await abortable(`the send to topic ${topic}`, table.find(topic), call.signal)))
+    : undefined
+  const groups: Iterable<Group> = rows.hasDestinations
+    ? Map.groupBy(rows.indexes, row => (info === undefined ? rows.liteTopics[row] : destinationOf(rows, row, info)))
+    : [[undefined, rows.indexes]]
+  const byBroker = Map.groupBy(groups, ([, [first]]) => info && homeOf(rows, first!, info, table))
 
   const sendGroup = ([to, indexes]: Group, backlog: Backlog): Promise<void> =>
     progress.run(backlog, bulk => {
-      const own = typeof to === 'object' ? { ...args, bulk, mq: to } : { ...args, bulk }
-      const parts = new ListParts(sending, progress, own, partBytes, (at, result) => (results[indexes[at]!] = result))
-      return parts.send(indexes.map(index => list[index]!))
+      const own = call.with({ bulk, mq: typeof to === 'object' ? to : call.mq })
+      return new ListParts(list, indexes, own).send()
     })
   const sendToBroker = (brokerName: string | undefined): Promise<unknown> => {
     const own = byBroker.get(brokerName)!
@@ -70,47 +109,26 @@ export async function sendList<Body>(
     return Promise.all(Array.from({ length: Math.min(own.length, MAX_DESTINATIONS_AT_ONCE) }, work))
   }
   // A failure stops the whole list, so the masters that are away come last.
-  const names = groupBy(byBroker.keys(), name => name !== undefined && sender.isAway(name))
-  for (const isAway of [false, true]) await Promise.all(names.get(isAway)?.map(sendToBroker) ?? [])
-
-  if (progress.failure === undefined) return results
-  const { cause } = progress.failure
-  // It stands for all of them.
-  if (cause instanceof RocketMQError) noteMayBeStored(cause, progress.mayHaveStoredFailed)
-  const stored = Object.keys(results).map(Number)
-  if (stored.length === 0 || !(cause instanceof RocketMQError)) throw cause
-  throw new PartialBatchError(topic, Object.values(results), list.length, cause, stored)
+  const names = Map.groupBy(byBroker.keys(), name => name !== undefined && isAway(sender, name))
+  for (const areAway of [false, true]) await Promise.all(names.get(areAway)?.map(sendToBroker) ?? [])
 }
 
-function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
-  }
-  return groups
+/** The broker that a message has to go to, if there is one. */
+function homeOf(rows: Rows, row: number, info: TopicPublishInfo, table: PublishTable): string | undefined {
+  const orderingKey = rows.orderingKeys[row]
+  return orderingKey === undefined ? brokerOfId(rows, row, info) : table.brokerNameOf(info.queueOfKey(orderingKey))
 }
 
-/** Whether the message decides where it goes. */
-function hasDestination(message: Message): boolean {
-  return message.orderingKey !== undefined || idToCheck(message) !== undefined || priorityOf(message) !== undefined
-}
-
-/** The broker that the message has to go to, if there is one. */
-function homeOf(message: Message, info: TopicPublishInfo, table: PublishTable): string | undefined {
-  if (message.orderingKey !== undefined) return table.brokerNameOf(info.queueOfKey(message.orderingKey))
-  return brokerOfId(message, info)
-}
-
-function brokerOfId(message: Message, info: TopicPublishInfo): string | undefined {
-  const id = idToCheck(message)
+function brokerOfId(rows: Rows, row: number, info: TopicPublishInfo): string | undefined {
+  const id = rows.deduplicationIds[row]
   return id === undefined ? undefined : info.brokerOfId(id)
 }
 
 /** The queue of its ordering key, or else the broker of its deduplication id together with its priority. */
-function destinationOf(message: Message, info: TopicPublishInfo): Destination {
-  if (message.orderingKey !== undefined) return info.queueOfKey(message.orderingKey)
-  const brokerName = brokerOfId(message, info)
-  const priority = priorityOf(message)
+function destinationOf(rows: Rows, row: number, info: TopicPublishInfo): Destination {
+  const orderingKey = rows.orderingKeys[row]
+  if (orderingKey !== undefined) return info.queueOfKey(orderingKey)
+  const brokerName = brokerOfId(rows, row, info)
+  const priority = rows.priorities[row]
   return priority === undefined ? brokerName : `${brokerName ?? ''} ${priority}`
 }

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { noteMayBeStored } from '../../client/send/outcome.js'
+import { noteMayBeStored } from '../../client/send/model/errors.js'
 import type { RocketMQError } from '../../errors.js'
 import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
@@ -10,10 +10,10 @@ import { withProperties } from '../../message/message.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
 import type { ResultCallback } from '../callback.js'
-import type { ResultListener } from '../../client/send/types.js'
+import type { ResultListener } from '../../client/send/model/plan.js'
 import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { ProducerContext } from '../send/context.js'
-import type { SendArguments } from '../send/arguments.js'
+import type { SendCall } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
 import { timers } from '../../timers.js'
 import { IdleMap } from '../../client/idle-map.js'
@@ -24,10 +24,12 @@ const HEARTBEAT_SHARE = 1 / 3
 /** Called when a request completes, with an error or the reply (`client/producer/RequestCallback.java`). */
 export type RequestCallback = ResultCallback<MessageExt>
 
+type RequestArguments = Pick<SendCall, 'mq' | 'selector' | 'arg' | 'signal'> & { readonly timeoutMs: number }
+
 /** Sends a message with these arguments and limits, and reports the outcome asynchronously. */
 export type SendTo = (
   message: Message,
-  to: Pick<SendArguments, 'mq' | 'selector' | 'arg'>,
+  to: Pick<SendCall, 'mq' | 'selector' | 'arg'>,
   limits: { timeoutMs: number; signal: AbortSignal | undefined },
   callback: SendCallback
 ) => void
@@ -53,7 +55,7 @@ export class PendingRequests {
     context: ProducerContext,
     send: SendTo,
     message: Message,
-    args: SendArguments & { timeoutMs: number },
+    args: RequestArguments,
     callback: ResultListener<MessageExt>
   ): void {
     const { instance } = context
@@ -79,7 +81,7 @@ export class PendingRequests {
     context: ProducerContext,
     send: SendTo,
     message: Message,
-    args: SendArguments & { timeoutMs: number },
+    args: RequestArguments,
     request: PendingRequest
   ): Promise<void> {
     try {
@@ -126,7 +128,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
   constructor(
     context: ProducerContext,
     topic: string,
-    { timeoutMs, signal }: SendArguments & { timeoutMs: number },
+    { timeoutMs, signal }: RequestArguments,
     onEnd: (ended: PendingRequest) => void
   ) {
     this.#context = context

@@ -1,12 +1,12 @@
 import { checkedSignal } from '../../abort-listeners.js'
+import type { Bulk } from '../../client/send/flow/bulk.js'
+import { SendPlan } from '../../client/send/model/plan.js'
 import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
+import type { AnyTopic } from '../../message/typed-topic.js'
 import { MAX_TIMER_MS, suggestion } from '../../options.js'
-import type { Bulk } from '../../client/send/bulk.js'
-import type { ResultListener } from '../../client/send/types.js'
 import { selectMessageQueueByRandom } from '../queue-selector.js'
 import type { MessageQueueSelector, SendOptions } from '../types.js'
-import type { SendResult } from '../../client/send/result.js'
 
 /** The option by which an import passes its {@link Bulk}. Users cannot set it. */
 const BULK = Symbol('bulk')
@@ -16,27 +16,25 @@ export function inBulk(bulk: Bulk, options?: SendOptions): SendOptions {
   return { ...options, [BULK]: bulk } as SendOptions
 }
 
-/** The parsed arguments after the message. */
-export interface SendArguments {
-  /** The queue, if the caller passed one. */
-  mq?: MessageQueue
-  /** Chooses the queue. */
-  selector?: MessageQueueSelector<unknown>
+/** The arguments after the message. They are the plan of its send, unless that needs more. */
+export class SendCall extends SendPlan {
+  selector: MessageQueueSelector<unknown> | undefined = undefined
   /** The selector's argument. */
-  arg?: unknown
-  timeoutMs?: number
-  signal?: AbortSignal
-  callback?: ResultListener<SendResult>
-  bulk?: Bulk
+  arg: unknown = undefined
+  /** For messages without a topic. */
+  topic: string | AnyTopic | undefined = undefined
   /** Whether the caller may change the body once the call has returned. */
-  isBodyBorrowed?: boolean
-  /** The queue of the first attempt, unless something else decides that. */
-  chooseFirst?: () => MessageQueue
-  keepsFirstQueue?: boolean
+  isBodyBorrowed = false
+
+  /** A copy with these changes. */
+  with(changes: { [Name in keyof SendCall]?: SendCall[Name] }): SendCall {
+    return Object.assign(new SendCall(), this, changes)
+  }
 }
 
-/** Those of most sends. */
-export const NO_ARGUMENTS: SendArguments = {}
+/** The calls of most sends. */
+export const NO_ARGUMENTS = new SendCall()
+export const ONEWAY = NO_ARGUMENTS.with({ mode: 'oneway' })
 
 /**
  * Whether the last argument is a callback, as any function there is.
@@ -62,7 +60,7 @@ export function hasCallback(args: readonly unknown[]): boolean {
  * @param count the number of arguments
  * @throws InvalidArgumentError if they match none of the forms
  */
-export function readSendArguments(args: readonly unknown[], count: number, into: SendArguments): void {
+export function readSendArguments(args: readonly unknown[], count: number, into: SendCall): void {
   const [first, arg] = args
   let next = 0
   if (first instanceof MessageQueue) {
@@ -103,7 +101,7 @@ function isLimits(given: unknown): boolean {
  *
  * @throws InvalidArgumentError when it is neither, or one of the options is unknown or invalid
  */
-export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs' | 'signal' | 'bulk'>): void {
+export function readLimits(given: unknown, into: Pick<SendCall, 'timeoutMs' | 'signal' | 'bulk'>): void {
   if (given === undefined) return
   const options: SendOptions = typeof given === 'number' ? { timeoutMs: given } : (given as SendOptions)
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {

@@ -1,11 +1,11 @@
+import type { SendContent } from '../../client/send/model/content.js'
+import type { ChooseQueue } from '../../client/send/model/plan.js'
 import { InvalidArgumentError, quoted } from '../../errors.js'
-import type { Message, MessageInit } from '../../message/message.js'
-import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { ChooseQueue } from '../../client/send/types.js'
+import type { Message } from '../../message/message.js'
 import { selectMessageQueueByHash } from '../queue-selector.js'
 import type { MessageQueueSelector } from '../types.js'
-import type { SendArguments } from './arguments.js'
+import type { SendCall } from './arguments.js'
 
 /** The error for a message and a queue of another topic. */
 export function wrongTopic(mq: MessageQueue, topic: string): InvalidArgumentError {
@@ -13,27 +13,27 @@ export function wrongTopic(mq: MessageQueue, topic: string): InvalidArgumentErro
 }
 
 /** The argument of the hash selector, whose sends keep their order as those of an ordering key do. */
-export function hashedKeyOf({ selector, arg }: SendArguments): string | undefined {
+export function hashedKeyOf({ selector, arg }: SendCall): string | undefined {
   return selector === selectMessageQueueByHash ? String(arg) : undefined
 }
 
 /**
  * The call's selector, with its result validated.
  *
+ * @param message undefined for a plain message, which has no selector
  * @throws InvalidArgumentError if a message of a lite topic has a queue or a selector
  */
 export function chooser(
-  { mq: given, selector, arg }: SendArguments,
-  message: Message,
-  topic: string
+  { mq: given, selector, arg }: SendCall,
+  message: Message | undefined,
+  { topic, liteTopic: name }: SendContent
 ): ChooseQueue | undefined {
-  const name = liteTopicOf(message)
   if (name !== undefined && (given !== undefined || selector !== undefined)) {
     throw new InvalidArgumentError(
       `the lite topic ${name} of topic ${topic} decides the queue of its messages; send them without a queue or selector`
     )
   }
-  return selector && checked(selector, arg, message, topic)
+  return selector && checked(selector, arg, message!, topic)
 }
 
 function checked(selector: MessageQueueSelector<unknown>, arg: unknown, message: Message, topic: string): ChooseQueue {
@@ -54,21 +54,14 @@ function checked(selector: MessageQueueSelector<unknown>, arg: unknown, message:
 /**
  * Returns the queue chooser of a batch, if its messages have ordering keys and the caller named no queue.
  *
- * @throws InvalidArgumentError when there is a selector; the chooser throws it for keys that belong to several queues
+ * @throws InvalidArgumentError from the chooser, for keys that belong to several queues
  */
-export function batchChooser(
-  { mq, selector }: SendArguments,
-  messages: readonly Pick<MessageInit, 'orderingKey'>[]
-): ChooseQueue | undefined {
-  if (selector !== undefined) throw new InvalidArgumentError('a batch cannot be sent with a selector')
-  // Missing list entries are rejected later, with a clear error.
-  const first = messages.find(message => message?.orderingKey !== undefined)?.orderingKey
-  if (mq !== undefined || first === undefined) return undefined
-  // The caller may change its list while the route is looked up.
-  const keys = messages.map(message => message?.orderingKey)
+export function batchChooser({ mq }: SendCall, { turnKeys }: SendContent): ChooseQueue | undefined {
+  if (mq !== undefined || turnKeys === undefined) return undefined
+  const [first, ...others] = [turnKeys].flat() as [string, ...string[]]
   return info => {
     const chosen = info.queueOfKey(first)
-    const other = keys.find(key => key !== undefined && key !== first && info.queueOfKey(key) !== chosen)
+    const other = others.find(key => info.queueOfKey(key) !== chosen)
     if (other === undefined) return chosen
     throw new InvalidArgumentError(
       `the ordering keys ${quoted(first)} and ${quoted(other)} belong to different queues, but a batch goes to one queue; ` +

@@ -1,209 +1,174 @@
-import { type SendContent, contentOfList } from '../../client/send/content.js'
-import { checkMessage } from '../../client/validators.js'
+/**
+ * Makes the content of a send from what its caller gives. Later changes to that do not affect it.
+ *
+ * @packageDocumentation
+ */
+import { Buffer } from 'node:buffer'
+import { SendContent } from '../../client/send/model/content.js'
+import type { SendSettings } from '../../client/send/model/plan.js'
+import { checkBodySize, checkMessageContent } from '../../client/validators.js'
 import { InvalidArgumentError } from '../../errors.js'
-import { checkBatch, encodeBatch } from '../../message/batch.js'
-import type { MessageInit } from '../../message/message.js'
-import { Message, idToCheck, liteTopicOf, priorityOf, rawBodyOf, specialOf } from '../../message/message.js'
-import { MessageExt } from '../../message/message-ext.js'
-import { MessageConst, RESERVED_PROPERTIES, REPLY_MESSAGE_FLAG } from '../../message/properties.js'
-import type { MessageBody, Serializer } from '../../message/serializer.js'
-import { serialize } from '../../message/serializer.js'
+import { nextUniqueCount, uniqueIdHead } from '../../message/message-id.js'
+import {
+  MAX_DEDUPLICATION_ID_BYTES,
+  Message,
+  type MessageInit,
+  bodyBytesOf,
+  hasSpecial,
+  idToCheck,
+  isIgnoredField,
+  liteTopicOf,
+  priorityOf,
+  rawBodyOf,
+  specialOf
+} from '../../message/message.js'
+import { KEY_SEPARATOR, MessageConst, REPLY_MESSAGE_FLAG } from '../../message/properties.js'
+import { SentProperties } from '../../message/sent-properties.js'
+import { type MessageBody, type Serializer, bodyBytes, serialize } from '../../message/serializer.js'
+import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import { holdsFailedMessages } from '../../message/topics.js'
-import type { AnyTopic, ByTopic, SchemaKey, TaggedInit, TopicMessageInit } from '../../message/typed-topic.js'
-import { definedMessage, isDefinition } from '../../message/typed-topic.js'
-import type { ProducerConfig } from '../options.js'
+import { type AnyTopic, isDefinition } from '../../message/typed-topic.js'
 
-/**
- * Anything that can be sent. `Body` is the input of the producer's serializer; the body of a `Message` is already bytes
- * and is not serialized. A received message (`MessageExt`) is sent as a new message with the same topic, body, tags,
- * keys, lite topic, priority, flag and user properties.
- */
-export type Sendable<Body = MessageBody> = Message | MessageExt | MessageInit<Body>
+/** An id of this length has at most `MAX_DEDUPLICATION_ID_BYTES`. */
+const SURELY_SHORT_ID = Math.floor(MAX_DEDUPLICATION_ID_BYTES / 3)
 
-/**
- * Messages to send as one batch. `body` and `properties` are declared as `never` so that the compiler reports the
- * invalid field of a single message, instead of reporting that its body is not a Buffer.
- *
- * @group Supporting types, not for direct use
- */
-export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<Body>> {
-  readonly body?: never
-  readonly properties?: never
-}
+/** The memory in which one send after another is made, so that none leaves anything but its promise to be collected. */
+export class Draft {
+  readonly properties = new SentProperties()
+  readonly content = new SendContent('', '', 0, this.properties)
+  /** Serves a send that a getter, a serializer or a hook makes while this draft is in use. */
+  #inner: Draft | undefined = undefined
+  #isInUse = false
 
-/**
- * One message, for a topic's name or its definition.
- *
- * @group Supporting types, not for direct use
- */
-export type OneMessage<Body, Topic extends AnyTopic> =
-  TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body>, WithoutBody | TagHint<Topic>>
-
-/**
- * One message, or a batch.
- *
- * @group Supporting types, not for direct use
- */
-export type Messages<Body, Topic extends AnyTopic> =
-  TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body> | MessageList<Body>, TopicMessageList<Topic> | TagHint<Topic>>
-
-/**
- * The messages of `sendBatch()`. The compiler points at the wrong element only for an array.
- *
- * @group Supporting types, not for direct use
- */
-export type ManyMessages<Body, Topic extends AnyTopic> =
-  | NamedMessages<Body>
-  | ByTopic<
-      Topic,
-      NamedMessages<Body>,
-      Iterable<Sendable<Body> | TopicMessageInit<Topic> | KeepsTag> | readonly OneMessage<Body, Topic>[]
-    >
-type NamedMessages<Body> = Iterable<Sendable<Body> | KeepsTag>
-
-/** @group Supporting types, not for direct use */
-export interface TopicMessageList<Topic extends AnyTopic> extends ReadonlyArray<TopicMessageInit<Topic>> {
-  readonly tags?: never
-}
-
-// No value is of the following types. They guide the compiler, and `package/compiler-messages.test.ts` shows how.
-
-/**
- * Makes it compare a wrong body with that of the message's tag, instead of those of all tags.
- *
- * @group Supporting types, not for direct use
- */
-export interface WithoutBody {
-  readonly tags: never
-}
-
-/** Makes it report a wrong or missing tag, instead of the body of some other tag. */
-type TagHint<Topic extends AnyTopic> = '*' extends SchemaKey<Topic> ? never : MessageWithTag
-/** @group Supporting types, not for direct use */
-export interface MessageWithTag {
-  readonly topic: unknown
-  readonly tags: never
-  readonly body: unknown
-}
-
-/** Keeps it from widening the tag in `orders.map(body => ({ topic, tags: 'paid', body }))` to a string. */
-type KeepsTag = TaggedInit<never, '' | (string & {}), never>
-
-export function hasLiteTopic(message: Message): boolean {
-  return liteTopicOf(message) !== undefined
-}
-
-/** Whether a batch is given. */
-export function isList<Body>(given: Sendable<Body> | readonly Sendable<Body>[]): given is readonly Sendable<Body>[] {
-  return Array.isArray(given)
-}
-
-/**
- * Reads what a caller sends. A serializer may reuse its buffer, so with one the body is valid only until the next call.
- *
- * @throws InvalidArgumentError if it is not a valid message
- */
-export function readMessage<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): Message {
-  if (given instanceof Message) return given
-  if (given instanceof MessageExt) return sendAgain(given)
-  if (Array.isArray(given)) throw new InvalidArgumentError('this call takes one message, not a list of them')
-  if (typeof given !== 'object' || given === null) throw new InvalidArgumentError('the message is missing')
-  if (isDefinition(given.topic)) return definedMessage(given, given.topic)
-  // Without a serializer `Body` is MessageBody, and the message refuses any other value.
-  const body = serializer === undefined ? (given.body as MessageBody) : serialize(serializer, given.body, given.topic)
-  return new Message(given as MessageInit, body)
-}
-
-/** As {@link readMessage}, for a message that is kept. */
-export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): Message {
-  const message = readMessage(given, serializer)
-  return isSerialized(given, serializer) ? withOwnBody(message) : message
-}
-
-/** Whether its body comes from the producer's serializer, or from that of its topic. */
-export function isSerialized<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): boolean {
-  const hasSerializer = serializer !== undefined || isDefinition(given?.topic)
-  return hasSerializer && !(given instanceof Message || given instanceof MessageExt)
-}
-
-/** Replaces the bytes of a message's body with a copy. */
-export function withOwnBody(message: Message): Message {
-  const body = rawBodyOf(message)
-  if (typeof body !== 'string') message.body = Buffer.from(body)
-  return message
-}
-
-/** Copies a received message for sending, without its ids, delays and broker-added properties. */
-function sendAgain(received: MessageExt): Message {
-  const { topic, body, tags, keys, flag, liteTopic, priority } = received
-  // On a retry, `false` comes from the broker and not from the sender.
-  const waitStoreMsgOK = received.waitStoreMsgOK || received.reconsumeTimes > 0
-  const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK, liteTopic, priority })
-  for (const [name, value] of received.properties) {
-    const isOldPlace = liteTopic !== undefined && name === MessageConst.INNER_MULTI_DISPATCH
-    if (!RESERVED_PROPERTIES.has(name) && !isOldPlace) message.putUserProperty(name, value)
+  /** A draft that is free. The caller has to {@link release} it before it returns. */
+  take(): Draft {
+    if (this.#isInUse) return (this.#inner ??= new Draft()).take()
+    this.#isInUse = true
+    return this
   }
-  message.deduplicationId = undefined
-  return message
+
+  release(): void {
+    this.#isInUse = false
+    this.content.body = ''
+  }
 }
 
 /**
- * @throws InvalidArgumentError if the broker would not check the message's id, or a duplicate would never get its reply
+ * The content of a **plain** message, without a `Message`. That is an object with only a topic, a body, tags, keys, an
+ * ordering key, a deduplication id and user properties, all but the body in plain text. For anything else it returns
+ * undefined, and has not called the serializer. `Message` then has the rules and the errors.
+ *
+ * @param defaultTopic for a message without one
+ * @throws InvalidArgumentError from the serializer, or if the body is neither text nor bytes
  */
-export function checkMayHaveId(message: Message): void {
-  const isRequest = specialOf(message, MessageConst.CORRELATION_ID) !== undefined
-  if (isRequest || specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG)
+export function contentOfPlain(
+  given: unknown,
+  defaultTopic: string | AnyTopic | undefined,
+  defaultSerializer: Serializer<unknown> | undefined,
+  namespace: string | undefined,
+  draft: Draft
+): SendContent | undefined {
+  if (given?.constructor !== Object) return undefined
+  const init = given as MessageInit<unknown>
+  let topic: unknown
+  let value: unknown
+  let tags: string | undefined
+  let keys: unknown
+  let orderingKey: string | undefined
+  let id: unknown
+  let record: Readonly<Record<string, unknown>> | undefined
+  // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
+  for (const name in init) {
+    const field = init[name as keyof MessageInit]
+    if (name === 'topic') topic = field
+    else if (name === 'body') value = field
+    else if (name === 'tags') tags = field as string
+    else if (name === 'keys') keys = field
+    else if (name === 'properties') record = field as Record<string, unknown>
+    else if (name === 'orderingKey') orderingKey = field as string
+    else if (name === 'deduplicationId') id = field
+    else if (field !== undefined && !isIgnoredField(name)) return undefined
+  }
+  topic ??= defaultTopic
+  let serializer = defaultSerializer
+  if (typeof topic !== 'string') {
+    serializer = isDefinition(topic) ? topic['~schemas'].of(tags) : undefined
+    if (serializer === undefined) return undefined
+    topic = (topic as AnyTopic).name
+  }
+  if (value === undefined || (record !== undefined && record?.constructor !== Object)) return undefined
+  if (id !== undefined && !(typeof id === 'string' && id.length <= SURELY_SHORT_ID && id.isWellFormed()))
+    return undefined
+  if (Array.isArray(keys) && keys.every(key => typeof key === 'string')) keys = keys.join(KEY_SEPARATOR)
+  if (!draft.properties.readPlain(tags, keys, orderingKey, record, id, namespace)) return undefined
+
+  const serialized = serializer === undefined ? (value as MessageBody) : serialize(serializer, value, topic as string)
+  const body = typeof serialized === 'string' ? serialized : bodyBytes(serialized)
+  const size = typeof body === 'string' ? Buffer.byteLength(body) : body.length
+  const content = draft.content.reset(topic as string, body, size)
+  // A serializer may reuse its buffer.
+  content.isBodyBorrowed = serializer !== undefined
+  content.tags = tags
+  content.keys = keys as string | undefined
+  content.orderingKey = orderingKey
+  if (id !== undefined) content.deduplicationIds = [id]
+  return content
+}
+
+/** @throws InvalidArgumentError if its properties are too large */
+export function contentOfMessage(message: Message, namespace: string | undefined, draft: Draft): SendContent {
+  draft.properties.readMessage(message, namespace)
+  const content = draft.content.reset(message.topic, rawBodyOf(message), bodyBytesOf(message))
+  content.flag = message.flag
+  content.tags = message.tags
+  content.keys = message.keys
+  content.waitStoreMsgOK = message.waitStoreMsgOK
+  // A subclass may compute its key and its id.
+  if (hasSpecial(message) || message.constructor !== Message) addSpecial(message, content)
+  return content
+}
+
+function addSpecial(message: Message, content: SendContent): void {
+  const id = idToCheck(message)
+  const isHalf = specialOf(message, MessageConst.TRANSACTION_PREPARED) === 'true'
+  if (isHalf) content.sysFlag |= MessageSysFlag.TRANSACTION_PREPARED
+  if (id !== undefined) content.deduplicationIds = [id]
+  content.timer = message.delayed && message.delayTimeLevel === 0
+  content.reply = specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG
+  content.liteTopic = liteTopicOf(message)
+  content.orderingKey = message.orderingKey
+  content.priority = priorityOf(message)
+}
+
+/** Gives new content its unique id and its born time. */
+export function stamp({ content, properties }: Draft): void {
+  const nowMs = Date.now()
+  content.bornTimestampMs = nowMs
+  content.idHead = uniqueIdHead(nowMs)
+  content.idCount = nextUniqueCount()
+  properties.setId(content.idHead, content.idCount)
+}
+
+/** Marks a large body for compression (`impl/producer/DefaultMQProducerImpl.java#tryToCompressMessage`). */
+export function markIfLarge(content: SendContent, settings: SendSettings): void {
+  if (content.bodyBytes < settings.compressMsgBodyOverHowmuch) return
+  content.compress = true
+  content.sysFlag |= MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[settings.compressType]
+}
+
+/**
+ * Checks a message whose topic was checked before.
+ *
+ * @param message undefined for a plain one
+ * @throws InvalidArgumentError saying what is wrong
+ */
+export function checkContent(content: SendContent, message: Message | undefined, maxMessageSize: number): void {
+  if (message === undefined) checkBodySize(content.bodyBytes, maxMessageSize)
+  else checkMessageContent(message, content.bodyBytes, maxMessageSize)
+  if (content.deduplicationIds === undefined) return
+  // A duplicate would never get its reply.
+  if (content.reply || (message !== undefined && specialOf(message, MessageConst.CORRELATION_ID) !== undefined))
     throw new InvalidArgumentError('requests and replies cannot have a deduplicationId')
-  if (holdsFailedMessages(message.topic))
-    throw new InvalidArgumentError(`topic ${message.topic} holds failed messages, and takes no deduplicationId`)
-}
-
-/**
- * The messages of a batch.
- *
- * @throws InvalidArgumentError if one is invalid, or they cannot be batched together
- */
-export function checkedMessages<Body>(given: readonly Sendable<Body>[], config: ProducerConfig): Message[] {
-  const messages: Message[] = []
-  // An index loop, because holes must be rejected, and `Array.from` with a callback costs a tenth of a send.
-  for (let i = 0; i < given.length; i++) messages.push(toMessage(given[i]!, config.serializer))
-  checkBatch(messages)
-  for (const message of messages) checkMessage(message, config.maxMessageSize)
-  return messages
-}
-
-/**
- * The content of a batch of {@link checkedMessages}. It has the highest of their priorities.
- *
- * @throws InvalidArgumentError if they cannot be batched together, or the batch is too large
- */
-export function batchContent(messages: readonly Message[], topic: string, config: ProducerConfig): SendContent {
-  const { waitStoreMsgOK, orderingKey } = messages[0]!
-  if (messages.some(hasLiteTopic)) {
-    throw new InvalidArgumentError(
-      `messages for lite topics of topic ${topic} cannot be one batch, which Apache's broker would never deliver; use sendBatch()`
-    )
-  }
-  const { body, uniqueIds } = encodeBatch(messages, Date.now(), config.maxMessageSize)
-  let ids: string[] | undefined
-  let keys: Set<string> | undefined
-  let priority = -1
-  for (const message of messages) {
-    const key = message.orderingKey
-    if (key !== undefined) (keys ??= new Set()).add(key)
-    priority = Math.max(priority, priorityOf(message) ?? -1)
-    const id = idToCheck(message)
-    if (id !== undefined) (ids ??= []).push(id)
-  }
-  if (ids !== undefined) checkMayHaveId(messages[0]!)
-  const outer = new Message({ topic, body, waitStoreMsgOK, orderingKey, priority })
-  const content = contentOfList(outer, config, uniqueIds, ids)
-  if (keys === undefined) return content
-  const turnKeys = [...keys]
-  return Object.assign(content, { orderingKey: turnKeys[0], turnKeys: turnKeys.length === 1 ? turnKeys[0] : turnKeys })
-}
-
-/** A batch as the single message that hooks see (`common/message/MessageBatch.java`). */
-export function batchAsOne<Body>(given: readonly Sendable<Body>[], { topic, body }: SendContent): Message {
-  return new Message({ topic, body, waitStoreMsgOK: given[0]?.waitStoreMsgOK })
+  if (holdsFailedMessages(content.topic))
+    throw new InvalidArgumentError(`topic ${content.topic} holds failed messages, and takes no deduplicationId`)
 }

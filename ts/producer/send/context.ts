@@ -1,5 +1,5 @@
 import type { ClientInstance } from '../../client/client-instance.js'
-import type { PublishTable } from '../../client/send/publish-table.js'
+import type { PublishTable } from '../../client/send/route/publish-table.js'
 import type { Sender } from '../../client/send/sender.js'
 import type { HookOwner, ProducerHooks } from '../hooks.js'
 import type { ProducerConfig } from '../options.js'

@@ -1,17 +1,14 @@
+import type { ResultListener, SendOutcome } from '../../client/send/model/plan.js'
+import type { SendResult } from '../../client/send/model/result.js'
 import { type Instrumented, Tracing } from '../../diagnostics.js'
-import type { RocketMQError } from '../../errors.js'
-import { asRocketMQError } from '../../errors.js'
+import { type RocketMQError, asRocketMQError } from '../../errors.js'
+import type { MessageQueue } from '../../message/message-queue.js'
 import { Message, bodyBytesOf, copyOf } from '../../message/message.js'
 import { checkPropertiesOf } from '../../message/sent-properties.js'
-import type { MessageQueue } from '../../message/message-queue.js'
-import type { ResultListener } from '../../client/send/types.js'
 import type { CommunicationMode } from '../hooks.js'
-import type { SendArguments } from './arguments.js'
 import type { ProducerContext } from './context.js'
-import type { Sendable } from './content.js'
-import { isList, toMessage } from './content.js'
 import { instrumentedSends } from './instrumented.js'
-import type { SendResult } from '../../client/send/result.js'
+import { type Sendable, isList, toMessage } from './sendable.js'
 
 /**
  * The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. `start` and
@@ -88,29 +85,27 @@ export function newSendEvent<Body>(
   }
 }
 
-/** A promise unless the send has a callback. That of a one-way send resolves to undefined. */
-export type SendOutcome = Promise<SendResult | undefined> | undefined
+type Listener = ResultListener<SendResult> | undefined
 
 /** Starts a send, and records its attempts in the event if it gets one. */
-type Start = (given: Message | readonly Message[], args: SendArguments, event: SendEvent | undefined) => SendOutcome
+type Start = (given: Message | readonly Message[], callback: Listener, event: SendEvent | undefined) => SendOutcome
 
 /** Runs a send, and publishes it. */
 export function traceSend(
   event: SendEvent,
-  args: SendArguments,
+  callback: Listener,
   { namespace, namespaceV2 }: ProducerContext['config'],
   start: Start
 ): SendOutcome {
   const instrumented: InstrumentedSend = { event, namespace: namespace ?? namespaceV2, onEnd: [] }
   instrumentedSends.publish(instrumented)
-  if (instrumented.onEnd.length > 0 || sendTracing.active) return follow(instrumented, args, namespace, start)
-  return start(toBeSent(event, namespace), args, undefined)
+  if (instrumented.onEnd.length > 0 || sendTracing.active) return follow(instrumented, callback, namespace, start)
+  return start(toBeSent(event, namespace), callback, undefined)
 }
 
-function follow(send: InstrumentedSend, args: SendArguments, namespace: string | undefined, start: Start): SendOutcome {
+function follow(send: InstrumentedSend, callback: Listener, namespace: string | undefined, start: Start): SendOutcome {
   const { event } = send
-  const { callback } = args
-  const traced = callback === undefined ? args : { ...args, callback: tracedCallback(send, callback) }
+  const traced = callback && tracedCallback(send, callback)
   let promise: SendOutcome
   try {
     promise = sendTracing.run(event, () => start(toBeSent(event, namespace), traced, event))

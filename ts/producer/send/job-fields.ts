@@ -1,17 +1,22 @@
 import { abortable } from '../../abort-listeners.js'
+import { IdleMap } from '../../client/idle-map.js'
+import { unknownTypeError } from '../../client/send/model/errors.js'
+import { PriorityTopics, type TopicKind } from '../../client/send/route/topic-types.js'
 import { InvalidArgumentError } from '../../errors.js'
 import { asArgument } from '../../format.js'
 import { MAX_PRIORITY, adviceFor } from '../../message/job-fields.js'
-import type { Message } from '../../message/message.js'
-import { jobFieldsOf, liteTopicOf, priorityOf, specialOf, withoutPriorityField } from '../../message/message.js'
+import {
+  type Message,
+  jobFieldsOf,
+  liteTopicOf,
+  priorityOf,
+  specialOf,
+  withoutPriorityField
+} from '../../message/message.js'
 import { MessageConst } from '../../message/properties.js'
 import { timers } from '../../timers.js'
-import type { SendArguments } from './arguments.js'
-import { unknownTypeError } from '../../client/send/failure.js'
+import type { SendCall } from './arguments.js'
 import type { ProducerContext } from './context.js'
-import type { TopicKind } from '../../client/send/priority-topics.js'
-import { PriorityTopics } from '../../client/send/priority-topics.js'
-import { IdleMap } from '../../client/idle-map.js'
 
 /** Whether a message needs {@link JobFields}. Nearly none does. */
 export function hasJobFields(message: Message): boolean {
@@ -34,18 +39,13 @@ export class JobFields {
     this.#topics = new PriorityTopics(context.sender)
   }
 
-  /** Whether sends wait for the type of any topic. */
-  get hasUndecided(): boolean {
-    return this.#awaited.size > 0
-  }
-
   /** The message as it is to be sent. */
-  forMessage(message: Message, args: SendArguments): Message {
+  forMessage(message: Message, args: SendCall): Message {
     return this.#admit(message, chosenQueue(args))
   }
 
   /** The messages of one request, which goes to one queue. */
-  forList(messages: readonly Message[], args: SendArguments): readonly Message[] {
+  forList(messages: readonly Message[], args: SendCall): readonly Message[] {
     const isKeyed = messages.some(({ orderingKey }) => orderingKey !== undefined)
     const rival = chosenQueue(args) ?? (isKeyed ? 'an orderingKey' : undefined)
     const admitted = messages.map(message => this.#admit(message, rival))
@@ -73,7 +73,7 @@ export class JobFields {
    * The messages of `sendBatch()`. It waits for the topic's type, because splitting them by priority changes their
    * order.
    */
-  async forBatches(messages: readonly Message[], args: SendArguments): Promise<readonly Message[]> {
+  async forBatches(messages: readonly Message[], args: SendCall): Promise<readonly Message[]> {
     const admitted = messages.map(message => this.forMessage(message, args))
     const keeps = this.undecided(admitted)
     if (keeps === undefined) return admitted
@@ -164,7 +164,7 @@ function hasPriorityField(message: Message): boolean {
   return priorityOf(message) !== undefined && jobFieldsOf(message)?.includes('priority') === true
 }
 
-function chosenQueue({ mq, selector }: SendArguments): string | undefined {
+function chosenQueue({ mq, selector }: SendCall): string | undefined {
   if (selector !== undefined) return 'a queue selector'
   return mq === undefined ? undefined : 'a MessageQueue'
 }

@@ -1,30 +1,31 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import type { SendTrace } from '../../client/send/types.js'
+import type { SendContent } from '../../client/send/model/content.js'
+import type { SendTrace } from '../../client/send/model/plan.js'
+import { type SendResult, SendStatus } from '../../client/send/model/result.js'
+import type { PublishTable } from '../../client/send/route/publish-table.js'
+import { MessageType, messageTypeOf } from '../../message/message-type.js'
 import type { Message } from '../../message/message.js'
-import { type MessageType, messageTypeOf } from '../../message/message-type.js'
 import type { AsyncTraceDispatcher } from '../../trace/async-trace-dispatcher.js'
 import type { ProducerConfig } from '../options.js'
-import type { PublishTable } from '../../client/send/publish-table.js'
-import { type SendResult, SendStatus } from '../../client/send/result.js'
 
 /** What the trace keeps of a message while it is sent. */
 export class TracedSend implements SendTrace {
   readonly #tracer: SendTracer
   readonly tags: string | undefined
   readonly keys: string | undefined
-  readonly msgType: MessageType
+  timeStamp: number
 
   constructor(
     tracer: SendTracer,
     readonly topic: string,
-    message: Message,
-    public timeStamp: number
+    content: SendContent,
+    readonly msgType: MessageType
   ) {
     this.#tracer = tracer
-    this.tags = message.tags
-    this.keys = message.keys
-    this.msgType = messageTypeOf(message)
+    this.tags = content.tags
+    this.keys = content.keys
+    this.timeStamp = content.bornTimestampMs
   }
 
   restart(): void {
@@ -55,11 +56,11 @@ export class SendTracer {
     this.#table = table
   }
 
-  /** Undefined for a message that is itself a trace. */
-  begin(message: Message, timeStamp: number): TracedSend | undefined {
-    const topic = plainName(this.#namespace, message.topic)
+  /** Undefined for a message that is itself a trace. @param message undefined for a plain one, and for a batch */
+  begin(content: SendContent, message: Message | undefined): TracedSend | undefined {
+    const topic = plainName(this.#namespace, content.topic)
     if (topic.startsWith(this.#dispatcher.traceTopicName)) return undefined
-    return new TracedSend(this, topic, message, timeStamp)
+    return new TracedSend(this, topic, content, message === undefined ? MessageType.Normal_Msg : messageTypeOf(message))
   }
 
   /** Attempts without a response leave no record, as in Java. */

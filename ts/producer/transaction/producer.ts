@@ -21,8 +21,8 @@ import type { ProducerOptions } from '../options.js'
 import type { EndTransactionHook } from '../hooks.js'
 import type { ProducerContext } from '../send/context.js'
 import { Producer } from '../producer.js'
-import type { OneMessage, Sendable } from '../send/content.js'
-import { toMessage } from '../send/content.js'
+import type { OneMessage, Sendable } from '../send/sendable.js'
+import { toMessage } from '../send/sendable.js'
 import type { CheckLimits, PendingCheck } from './checks.js'
 import { TransactionChecks } from './checks.js'
 import { OrderedCommits } from './ordered-commits.js'
@@ -36,8 +36,8 @@ import type {
   TransactionSendResult
 } from './types.js'
 import { LocalTransactionState, commitOrRollback } from './types.js'
-import type { SendResult } from '../../client/send/result.js'
-import { SendStatus } from '../../client/send/result.js'
+import type { SendResult } from '../../client/send/model/result.js'
+import { SendStatus } from '../../client/send/model/result.js'
 import { IdleMap } from '../../client/idle-map.js'
 
 const STATES: ReadonlySet<unknown> = new Set(Object.values(LocalTransactionState))

@@ -1,7 +1,7 @@
 import { MessageSysFlag } from '../../message/sys-flag.js'
 import type { Message } from '../../message/message.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import type { SendResult } from '../../client/send/result.js'
+import type { SendResult } from '../../client/send/model/result.js'
 
 /** The outcome of a local transaction (`client/producer/LocalTransactionState.java`). */
 export const LocalTransactionState = {
