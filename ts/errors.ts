@@ -250,6 +250,8 @@ export class SendError extends RocketMQError {
   readonly attempts: readonly SendAttempt[]
   /** The response code of the last failure if a broker gave one. */
   readonly responseCode: number | undefined
+  /** For a message of a list that the broker has refused: its index there, from 0. */
+  declare readonly index?: number
   /** The limit that refused the last attempt, such as `maxBytes`. Absent for any other cause. */
   declare readonly quota?: string
 
@@ -274,7 +276,7 @@ export class WriteError extends SendError {
   /** The message as it was written. */
   readonly failedMessage: unknown
   /** The index of that message in the stream, from 0. */
-  readonly index: number
+  override readonly index: number
   /**
    * How many messages from the start of the stream were acknowledged without a gap. An import can safely resume after
    * them. Some later messages may be stored too.

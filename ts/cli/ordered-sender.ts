@@ -3,7 +3,7 @@ import type { SendResult } from '../client/send/model/result.js'
 import { type RocketMQError, asRocketMQError } from '../errors.js'
 import { counted } from '../format.js'
 import type { MessageInit } from '../message/message.js'
-import type { Producer } from '../producer/producer.js'
+import { type Producer, publishInfoOf } from '../producer/producer.js'
 import { selectMessageQueueByHash } from '../producer/queue-selector.js'
 import { inBulk } from '../producer/send/arguments.js'
 import { type Terminal, escapeControls } from './terminal.js'
@@ -58,11 +58,13 @@ export class OrderedSender {
 
   /**
    * Sends that may go to any queue can overtake each other, and those of the hash selector cannot. But they do not move
-   * to another broker, so this applies only to a topic that has no other.
+   * to another broker, so this applies only to a topic that has no other. The queues of a priority topic are not equal.
    */
   async fixQueues(topic: string): Promise<void> {
-    // Apache's broker registers a topic only some time after the send that has created it.
-    const queues = await this.#producer.fetchPublishMessageQueues(topic).catch(() => [])
+    // The sends report a missing route themselves.
+    const info = await publishInfoOf(this.#producer, topic).catch(() => undefined)
+    if (info === undefined || info.hasPriorities) return
+    const queues = info.messageQueues
     if (queues.every(({ brokerName }) => brokerName === queues[0]!.brokerName)) this.#queueCount = queues.length
   }
 
@@ -126,7 +128,7 @@ export class OrderedSender {
     this.#advanceSoon()
   }
 
-  /** Sends share a request only if no `await` lies between them. The results of a response share a write. */
+  /** The lines of one read share a request, and the results of one response share a write. */
   #advanceSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true

@@ -4,6 +4,7 @@ import { constants } from 'node:os'
 import { addAbortSignal } from 'node:stream'
 import { MAX_PRIORITY } from '../message/job-fields.js'
 import type { MessageInit } from '../message/message.js'
+import { MessageConst } from '../message/properties.js'
 import type { Producer } from '../producer/producer.js'
 import { duration, encoding, pairs, whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
@@ -150,8 +151,10 @@ async function sendAll(
   }
 }
 
-function choosesQueue({ orderingKey, liteTopic, deduplicationId, priority }: MessageInit): boolean {
-  return (orderingKey ?? liteTopic ?? deduplicationId ?? priority) !== undefined
+function choosesQueue({ orderingKey, liteTopic, deduplicationId, priority, properties = {} }: MessageInit): boolean {
+  const { SHARDING_KEY, LITE_TOPIC, DEDUPLICATION_ID, PRIORITY } = MessageConst
+  const hasProperty = [SHARDING_KEY, LITE_TOPIC, DEDUPLICATION_ID, PRIORITY].some(name => name in properties)
+  return hasProperty || (orderingKey ?? liteTopic ?? deduplicationId ?? priority) !== undefined
 }
 
 async function* messagesOfInput(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { run } from '../../../ts/cli/run.js'
-import { startServer } from '../../../ts/index.js'
+import { Admin, startServer } from '../../../ts/index.js'
 import { MemoryIo } from '../../support/memory-io.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
 import { until } from '../../support/until.js'
@@ -23,6 +23,22 @@ async function stored(namesrvAddr: string, count: number): Promise<Map<string, s
 }
 
 describe('rocketmq-native send with many lines', () => {
+  for (const [name, attributes, flags] of [
+    ['on a priority topic', { 'message.type': 'PRIORITY' }, []],
+    ['whose ordering key is a property', {}, ['-p', '__SHARDINGKEY=k']]
+  ] as const) {
+    it(`keeps lines ${name} in one queue`, async () => {
+      await using server = await startServer()
+      await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+      await admin.start()
+      await admin.topics.create('Lines', { attributes })
+      const { io, exited } = send(server.nameServerAddress, ...flags)
+      io.stdin.end(numbers(6).join('\n'))
+      assert.equal(await exited, 0, io.stderr.text)
+      assert.equal(new Set(linesIn(io.stdout).map(line => line.split(' ')[3])).size, 1)
+    })
+  }
+
   it('stores and prints them in order, over all queues, without a round trip for each', async () => {
     // One at a time, they would take two and a half minutes.
     await using server = await startBehindLink({ roundTripMs: 50 })
@@ -66,7 +82,7 @@ describe('rocketmq-native send with many lines', () => {
     io.stdin.end(`a\nb\nc\n${'x'.repeat(4 * 1024 * 1024 + 1)}`)
     assert.equal(await exited, 1)
     assert.equal(linesIn(io.stdout).length, 3)
-    assert.match(io.stderr.text, /an input line has more than/)
+    assert.match(io.stderr.text, /line \d+ has more than/)
   })
 
   it('sends each line as it is typed, and leaves quietly at a signal', async () => {

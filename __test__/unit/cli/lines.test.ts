@@ -58,6 +58,6 @@ describe('lines of standard input', () => {
       lines(Buffer.from([0xe9, 0x0a]), 'utf-8'),
       /not valid utf-8: name its encoding with --encoding/
     )
-    await assert.rejects(lines(Buffer.alloc(101, 'x')), /an input line has more than 100 bytes/)
+    await assert.rejects(lines(Buffer.alloc(101, 'x')), /line 1 has more than 100 bytes/)
   })
 })

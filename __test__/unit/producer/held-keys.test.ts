@@ -7,7 +7,7 @@ import { MessageQueue } from '../../../ts/message/message-queue.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { RequestWaiter } from '../../../ts/remoting/types.js'
-import { newProducer } from '../../support/fakes/apache-producer.js'
+import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
 import { routeBody, settle } from '../../support/fakes/fake-remoting.js'
 import { bodiesOf, refused, stored } from '../../support/fakes/lists.js'
 import { mockTimers } from '../helpers/mock-timers.js'
@@ -85,6 +85,26 @@ describe('a list', () => {
     const error = await sent
     assert.ok(error instanceof TimeoutError)
     assert.deepEqual([error.mayBeStored, /earlier sendBatch\(\)/.test(error.message)], [false, true])
+  })
+
+  it('holds only the keys of the queue that has not responded', async t => {
+    const { remoting, producer } = await warmProducer({}, { a: 1, b: 1 })
+    t.after(() => producer.shutdown({ signal: AbortSignal.abort() }))
+    const keyOn: Record<string, string> = {}
+    for (const key of numbered(20)) keyOn[(await producer.send(keyed('probe', key))).messageQueue.brokerName] = key
+    remoting.onSend = send => void (bodiesOf(send).includes('hangs') || stored(send))
+    producer.sendBatch([keyed('stored', keyOn['a']), keyed('hangs', keyOn['b'])]).catch(() => undefined)
+    await producer.send(keyed('send', keyOn['a']))
+    assert.equal((await producer.sendBatch([keyed('list', keyOn['a'])])).length, 1)
+  })
+
+  it('counts for back-pressure while it waits for an earlier list', async t => {
+    const { producer } = await setUp(t, { onBackPressure: 'fail', backPressureForAsyncSendNum: 10 })
+    const lists = numbered(11).map(prefix => producer.sendBatch(listOf(2, prefix)))
+    assert.equal(producer.writableNeedDrain, true)
+    await assert.rejects(producer.sendBatch(listOf(2)), BusyError)
+    await Promise.all(lists)
+    assert.equal(producer.writableNeedDrain, false)
   })
 
   it("has no more sends behind it than back-pressure allows with onBackPressure: 'fail'", async t => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { finished } from 'node:stream/promises'
 import { type TestContext, describe, it } from 'node:test'
-import { InvalidArgumentError, type RocketMQError, WriteError } from '../../../ts/errors.js'
+import { InvalidArgumentError, type RocketMQError, type SendError, WriteError } from '../../../ts/errors.js'
 import { PartialBatchError } from '../../../ts/producer/batch/send-batch.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { warmProducer } from '../../support/fakes/apache-producer.js'
@@ -146,4 +146,42 @@ describe('the timeoutMs of sendBatch()', () => {
     t.mock.timers.tick(1_000)
     await assert.rejects(sent, { name: 'TimeoutError', mayBeStored: false })
   })
+})
+
+describe('the callback of a list', () => {
+  it('does not make the list read a reused row late', async t => {
+    const { producer, bodies, onRefused } = await setUp(t)
+    const row = { topic: 'T', body: '' }
+    await producer.sendBatch(
+      GOOD.values().map(body => Object.assign(row, { body })),
+      { onRefused }
+    )
+    assert.deepEqual(bodies, GOOD)
+  })
+
+  it('stops the list when it rejects', async t => {
+    const { producer, bodies } = await setUp(t)
+    const options = { onRefused: () => Promise.reject(new Error('too many bad rows')), maxBytes: 1 }
+    await assert.rejects(producer.sendBatch(rows(['', ...GOOD]), options), /too many bad rows/)
+    assert.ok(bodies.length <= 1, bodies.join())
+  })
+
+  it('may wait for flush()', async t => {
+    const { producer } = await setUp(t)
+    assert.equal((await producer.sendBatch(rows(['0', '']), { onRefused: () => producer.flush() })).length, 1)
+  })
+
+  it('does not outlast the deadline', async t => {
+    mockTimers(t)
+    const { producer } = await setUp(t)
+    const sent = producer.sendBatch(rows(['']), { timeoutMs: 1_000, onRefused: () => new Promise(() => undefined) })
+    t.mock.timers.tick(1_000)
+    await assert.rejects(sent, { name: 'TimeoutError' })
+  })
+})
+
+it('a list names the row that the broker has refused', async t => {
+  const { producer } = await setUp(t)
+  const error = await producer.sendBatch(rows(['0', 'illegal']), { maxBytes: 1 }).catch((cause: unknown) => cause)
+  assert.equal(((error as PartialBatchError).cause as SendError).index, 1)
 })

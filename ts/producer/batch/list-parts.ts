@@ -12,6 +12,8 @@ import { timers } from '../../timers.js'
 import type { SendCall } from '../send/arguments.js'
 import type { ProducerContext } from '../send/context.js'
 import type { Sending } from '../send/sending.js'
+import type { ListInput } from './list-input.js'
+import type { DestinationKeys } from './list-keys.js'
 import type { ListProgress } from './list-progress.js'
 import type { Rows } from './rows.js'
 
@@ -32,8 +34,7 @@ export interface List<Body> {
   readonly maxBytes: number
   /** By the index of the row. Each destination fills in its results in order, up to its first failure. */
   readonly results: SendResult[]
-  /** Takes a row that a broker or a hook has refused, if the list goes on after that. */
-  readonly onRefused: ((error: RocketMQError, row: number) => void) | undefined
+  readonly input: ListInput<Body>
 }
 
 /** The messages of one request. */
@@ -56,6 +57,7 @@ export class ListParts<Body> {
   readonly #context: ProducerContext
   /** The rows of this destination. */
   readonly #indexes: readonly number[]
+  readonly #keys: DestinationKeys
   readonly #call: SendCall
   readonly #bulk: Bulk
   /** Resolves once all requests so far have ended. */
@@ -70,10 +72,11 @@ export class ListParts<Body> {
   #isOverlapping = false
 
   /** @param call it has the bulk of this destination */
-  constructor(list: List<Body>, indexes: readonly number[], call: SendCall) {
+  constructor(list: List<Body>, indexes: readonly number[], keys: DestinationKeys, call: SendCall) {
     this.#list = list
     this.#context = list.sending.context
     this.#indexes = indexes
+    this.#keys = keys
     this.#call = call
     this.#bulk = call.bulk!
   }
@@ -93,11 +96,14 @@ export class ListParts<Body> {
   }
 
   async #resendOrThrow(error: unknown, part: Part): Promise<void> {
-    const { progress, onRefused } = this.#list
-    if (this.#bulk.mayHaveStoredFailed || progress.hasReleasedKeys) throw error
+    const { progress, input } = this.#list
+    const row = this.#indexes[part.start]!
+    const isBadRow = part.count === 1 && error instanceof RocketMQError && isRefusedMessage(error)
+    if (isBadRow) Object.assign(error, { index: input.indexOf(row) })
+    if (this.#bulk.mayHaveStoredFailed || this.#keys.isReleased) throw error
     const isSkipped = part.count === 1 && this.#skips(error)
     if (isSkipped) {
-      onRefused!(error, this.#indexes[part.start]!)
+      input.refuse!(error, row)
       this.#splitBytes = Infinity
     } else if (isOverRate(error) ? !part.isEarly || !(await progress.isTakenByQuota()) : !this.#split(error, part)) {
       throw error
@@ -109,7 +115,7 @@ export class ListParts<Body> {
 
   /** Whether the list goes on without the message that has caused this error. */
   #skips(error: unknown): error is RocketMQError {
-    return this.#list.onRefused !== undefined && error instanceof RocketMQError && isRefusedMessage(error)
+    return this.#list.input.refuse !== undefined && error instanceof RocketMQError && isRefusedMessage(error)
   }
 
   /** Makes the next requests smaller, and returns true, if that may help against this refusal. */
@@ -181,13 +187,14 @@ export class ListParts<Body> {
     const call = queue && this.#call.with({ chooseFirst: () => queue, keepsFirstQueue: this.#isOverlapping })
     const sent = sending.sendPart(rows, indexes, call ?? this.#call)
     this.#ended = this.#collect(sent, indexes, part)
-    progress.follow(sent, part.count, this.#keepsForm(part))
+    progress.follow(sent)
+    this.#keys.follow(sent, part.count, this.#keepsForm(part))
   }
 
   /** Only Apache's broker refuses a request for being a list, and ours has stored one of this size. */
   #keepsForm({ count, bytes }: Part): boolean {
-    const { sending, rows, onRefused } = this.#list
-    if (onRefused !== undefined) return false
+    const { sending, rows, input } = this.#list
+    if (input.refuse !== undefined) return false
     if (count === 1) return true
     return this.#context.sender.hasOnlyOwnBrokers(rows.topic) && bytes <= (sending.storedListBytes.get(rows.topic) ?? 0)
   }
