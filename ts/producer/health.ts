@@ -5,6 +5,7 @@ import { mapPaced } from '../client/paced.js'
 import type { BrokerHealth } from '../client/server-health.js'
 import { ServiceState } from '../client/service-state.js'
 import { BrokerError, ConnectionError, RouteError, doctorHint, hasCause, toError } from '../errors.js'
+import { isError } from '../realm.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { noQueueToWriteTo } from '../route/no-queue.js'
 import { MASTER_ID, hasMaster, parseClusterInfo, writableBrokers } from '../route/topic-route-data.js'
@@ -71,6 +72,8 @@ export class HealthCheck {
   readonly #lookupErrors = new Map<string, Error>()
   /** Since when the name servers have lacked each topic that has no working master. */
   readonly #unknownSinceMs = new Map<string, number>()
+  /** The topics that were deleted, of which the producer still has its last route. */
+  readonly #deleted = new Set<string>()
   /** The cluster's masters, which stand in while there is no topic. A proxy lists none, and stands for them. */
   #cluster: readonly string[] | 'unlisted' | Error | undefined
   #watchUntilMs = -Infinity
@@ -101,7 +104,7 @@ export class HealthCheck {
       ...(error && { error }),
       brokers,
       topics,
-      missingTopics: names.filter(topic => table.last(topic) === undefined),
+      missingTopics: names.filter(topic => table.last(topic) === undefined || this.#deleted.has(topic)),
       ...(nameServerError && { nameServerError })
     }
   }
@@ -129,13 +132,14 @@ export class HealthCheck {
     const used = this.#usedTopics()
     const before = this.#addresses()
     keepOnly(this.#probed, before)
-    const failing = used.filter(topic => this.#healthOfTopic(topic).error !== undefined)
-    keepOnly(this.#lookupErrors, failing)
-    keepOnly(this.#unknownSinceMs, failing)
+    const required = this.#requiredTopics()
+    const doubtful = used.filter(topic => required.has(topic) || this.#healthOfTopic(topic).error !== undefined)
+    keepOnly(this.#lookupErrors, doubtful)
+    keepOnly(this.#unknownSinceMs, doubtful)
     const probe = (address: string): Promise<void> => this.#shared(`broker ${address}`, () => this.#probe(address))
     const lookUp = (topic: string): Promise<void> => this.#shared(`topic ${topic}`, () => this.#lookUp(topic))
     const probes = before.map(probe)
-    await Promise.all([this.#shared('name servers', () => this.#askNameServers()), mapPaced(failing, lookUp)])
+    await Promise.all([this.#shared('name servers', () => this.#askNameServers()), mapPaced(doubtful, lookUp)])
     const found = this.#addresses().filter(address => !before.includes(address))
     await Promise.all([...probes, ...found.map(probe)])
   }
@@ -160,15 +164,41 @@ export class HealthCheck {
 
   /** Only a topic of the option `topics` is looked up as by a send, which would keep another from becoming idle. */
   async #lookUp(topic: string): Promise<void> {
-    const { instance, table } = this.#context
+    const { table } = this.#context
     try {
       if (table.last(topic) === undefined) await table.find(topic)
-      else if (await instance.updateTopicRoute(table.wireTopic(topic))) this.#unknownSinceMs.delete(topic)
-      else if (!this.#unknownSinceMs.has(topic)) this.#unknownSinceMs.set(topic, timers.now())
+      else await this.#refresh(topic)
       this.#lookupErrors.delete(topic)
     } catch (error) {
       this.#lookupErrors.set(topic, toError(error))
     }
+  }
+
+  async #refresh(topic: string): Promise<void> {
+    const { instance, table } = this.#context
+    const isKnown = (await instance.updateTopicRoute(table.wireTopic(topic))) !== undefined
+    if (isKnown) this.#unknownSinceMs.delete(topic)
+    else this.#unknownSinceMs.getOrInsert(topic, timers.now())
+    if (!isKnown && this.#requiredTopics().has(topic) && (await this.#isGone(topic))) this.#deleted.add(topic)
+    else this.#deleted.delete(topic)
+  }
+
+  /** A name server that has restarted lacks the topic's brokers too, and a template lets a send create the topic. */
+  async #isGone(topic: string): Promise<boolean> {
+    const { instance, config } = this.#context
+    if (await instance.nameServerApi.getTopicRoute(config.createTopicKey, instance.waitOptions())) return false
+    const listed = new Set((await this.#listBrokers()).map(({ brokerName }) => brokerName))
+    return this.#brokersOf(topic).every(name => listed.has(name))
+  }
+
+  async #listBrokers(): Promise<ReturnType<typeof parseClusterInfo>> {
+    const { instance } = this.#context
+    const response = await instance.nameServerApi.invoke(
+      RequestCode.GET_BROKER_CLUSTER_INFO,
+      {},
+      instance.waitOptions()
+    )
+    return parseClusterInfo(response.body)
   }
 
   async #askNameServers(): Promise<void> {
@@ -181,8 +211,7 @@ export class HealthCheck {
       return
     }
     try {
-      const { body } = await nameServerApi.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, instance.waitOptions())
-      this.#cluster = parseClusterInfo(body).flatMap(({ brokerAddrs }) => brokerAddrs.get(MASTER_ID) ?? [])
+      this.#cluster = (await this.#listBrokers()).flatMap(({ brokerAddrs }) => brokerAddrs.get(MASTER_ID) ?? [])
     } catch (error) {
       this.#cluster = error instanceof BrokerError ? 'unlisted' : toError(error)
     }
@@ -195,10 +224,14 @@ export class HealthCheck {
     return [...new Set([...config.topics, ...routed].map(topic => table.userTopic(topic)))]
   }
 
+  #requiredTopics(): Set<string> {
+    const { config, table } = this.#context
+    return new Set(config.topics.map(topic => table.userTopic(topic)))
+  }
+
   /** The producer keeps one topic of each broker for ever, but a retired broker must not keep it unhealthy. */
   #topics(): string[] {
-    const { config, table } = this.#context
-    const required = new Set(config.topics.map(topic => table.userTopic(topic)))
+    const required = this.#requiredTopics()
     const isRetired = (topic: string): boolean =>
       timers.now() - (this.#unknownSinceMs.get(topic) ?? Infinity) >= RETIRED_AFTER_MS
     return this.#usedTopics().filter(topic => !isRetired(topic) || required.has(topic))
@@ -261,6 +294,7 @@ export class HealthCheck {
     }
     const keysWaitFor = [...new Set([...faults.keys(), ...this.#awaitedBy(table.wireTopic(topic))])].sort()
     if (names.length === 0) return { topic, error: this.#routeError(topic), keysWaitFor }
+    if (this.#deleted.has(topic)) return { topic, error: deletedError(topic), keysWaitFor }
     const error = faults.size === names.length ? noWorkingMaster(`topic ${topic}`, [...faults.values()]) : undefined
     return { topic, error, keysWaitFor }
   }
@@ -283,7 +317,7 @@ export class HealthCheck {
 
   #clusterError(brokers: readonly BrokerHealth[]): Error | undefined {
     const cluster = this.#cluster ?? new RouteError(this.#context.instance.nameServerApi.awaited)
-    if (cluster instanceof Error) return cluster
+    if (isError(cluster)) return cluster
     const faults = brokers.flatMap(({ error }) => error ?? [])
     if (cluster === 'unlisted' || faults.length < brokers.length) return undefined
     return noWorkingMaster('the cluster', faults)
@@ -293,6 +327,11 @@ export class HealthCheck {
 function noWorkingMaster(owner: string, faults: readonly Error[]): RouteError {
   const why = faults.map(({ message }) => message).join('; ') || 'none is registered with the name server'
   return new RouteError(`${owner} has no working master: ${why}${doctorHint()}`, { cause: faults[0] })
+}
+
+function deletedError(topic: string): RouteError {
+  const text = `topic ${topic} no longer exists, and no broker creates topics; create it again`
+  return new RouteError(text, { reason: 'notFound' })
 }
 
 function keepOnly(map: Map<string, unknown>, keys: readonly string[]): void {

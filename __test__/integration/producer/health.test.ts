@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { NameServer, Producer, type ProducerHealth, startServer } from '../../../ts/index.js'
+import { Admin, NameServer, Producer, type ProducerHealth, startServer } from '../../../ts/index.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { startBehindLink } from '../../support/servers/linked-server.js'
@@ -53,5 +53,19 @@ it('health() follows a server that freezes and wakes, without a send', async () 
   assert.equal(brokers[0]!.reached, false)
   server.onBrokerConnection(() => undefined)
   for (const connection of frozen) connection.deliverLate()
+  await untilHealthIs(producer, true)
+})
+
+it('health() notices that a topic of the option topics is deleted, and created again', async () => {
+  await using server = await startServer({ config: { autoCreateTopicEnable: false } })
+  await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+  await admin.start()
+  await admin.topics.create('T')
+  await using producer = new Producer({ namesrvAddr: server.nameServerAddress, producerGroup: 'shop', topics: ['T'] })
+  await producer.start()
+  await untilHealthIs(producer, true)
+  await admin.topics.delete('T')
+  assert.deepEqual((await untilHealthIs(producer, false)).missingTopics, ['T'])
+  await admin.topics.create('T')
   await untilHealthIs(producer, true)
 })
