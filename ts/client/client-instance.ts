@@ -45,6 +45,8 @@ export interface ProducerInner {
    * @param isMissing whether the name servers no longer know a topic
    */
   forgetIdleTopics?(isMissing: (topic: string) => boolean): void
+  /** The name of a topic without its namespace. */
+  userTopic?(topic: string): string
   /** Whether it waits for the route of this topic. */
   isPublishTopicNeedUpdate(topic: string): boolean
   /** A topic's route was discovered or changed. */
@@ -291,10 +293,9 @@ export class ClientInstance {
     }
   }
 
-  /** Reports a background failure to the producer of a group, or to all members if it has none. */
-  reporterOf(producerGroup: string): ErrorReporter {
-    const producer = this.#leavingProducers.get(producerGroup) ?? this.#producers.get(producerGroup)
-    return producer?.status?.report ?? this.report
+  /** The producer of a group, also while it shuts down. */
+  producerOf(producerGroup: string): ProducerInner | undefined {
+    return this.#leavingProducers.get(producerGroup) ?? this.#producers.get(producerGroup)
   }
 
   /** Removes a consumer, and unregisters it from the brokers. Shuts down after the last member. */

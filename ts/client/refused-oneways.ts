@@ -15,14 +15,18 @@ export function receiveRefusedOneways(
   address: string,
   { extFields, remark = '' }: RemotingCommand
 ): RemotingResponse {
-  const { bname, producerGroup = '', topic = '', count, code } = extFields
+  const { bname, producerGroup = '', topic: wireTopic = '', count, code } = extFields
+  const producer = instance.producerOf(producerGroup)
+  const topic = producer?.userTopic?.(wireTopic) ?? wireTopic
   const cause = new BrokerError(Number(code), remark, address, RequestCode.SEND_MESSAGE_V2, extFields)
   const sends = count === '1' ? 'a one-way send' : `${count} one-way sends`
   const target = topic === '' ? 'further topics' : `topic ${topic}`
   const remedy =
-    adviceFor(cause, topic, instance.config.credentials?.accessKey) ?? 'use send() for messages that must not be lost'
+    adviceFor(cause, wireTopic, instance.config.credentials?.accessKey) ??
+    'use send() for messages that must not be lost'
   const text = `broker ${bname} has dropped ${sends} to ${target}: ${cause.message}; ${remedy}`
-  instance.reporterOf(producerGroup)(new SendError(text, topic, [], cause), ONEWAY_LOSS.dropped)
+  const report = producer?.status?.report ?? instance.report
+  report(new SendError(text, topic, [], cause), ONEWAY_LOSS.dropped)
   return { code: ResponseCode.SUCCESS }
 }
 

@@ -62,7 +62,7 @@ describe('hooks of a client', () => {
     await producer.start()
     const message = { topic: 'Unlisted', orderingKey: 'k', body: 'b' }
     await producer.send({ ...message, body: 'b'.repeat(8_000) })
-    await producer.send({ ...message, properties: { long: 'p'.repeat(20_000) } })
+    await producer.send({ ...message, properties: { long: 'p'.repeat(31_000) } })
     await producer.sendOneway(message)
     const seen = recorder.asked(RequestCode.SEND_MESSAGE_V2)
     assert.deepEqual(
