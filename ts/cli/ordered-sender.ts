@@ -57,8 +57,9 @@ export class OrderedSender {
   }
 
   /**
-   * Sends that may go to any queue can overtake each other, and those of the hash selector cannot. But they do not move
-   * to another broker, so this applies only to a topic that has no other. The queues of a priority topic are not equal.
+   * Sends that may go to any queue can overtake each other, and sends with the hash selector cannot. Selected sends
+   * never move to another broker, so this applies only to a topic that has no other. The queues of a priority topic
+   * are not equal.
    */
   async fixQueues(topic: string): Promise<void> {
     // The sends report a missing route themselves.

@@ -32,7 +32,7 @@ export function receiveReply(waiting: ReadonlyMap<string, ReplyWaiter>, request:
   return { code: 0 }
 }
 
-/** The addon has made a record of the request, or says in the remark why it could not (`crates/node/src/replies.rs`). */
+/** The addon has made a record of the request, or its remark says why not (`crates/node/src/replies.rs`). */
 function viewReply({ extFields, remark, body: record }: RemotingCommand): MessageExt {
   if (record.length === 0) throw new ProtocolError(remark ?? 'a reply holds no message')
   const from = { brokerName: extFields['bname'] ?? '' }

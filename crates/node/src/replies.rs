@@ -1,5 +1,5 @@
 //! A reply that a broker pushes (326, `ReplyMessageRequestHeader.java`), as the record that a pull would return.
-//! JavaScript reads a record's fields on demand, whereas it would have to decode all those of a header.
+//! JavaScript reads a record's fields on demand, whereas it would have to decode every field of a header.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;

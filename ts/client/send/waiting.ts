@@ -35,7 +35,7 @@ export class Admission {
   wait: Extract<Wait, 'call' | 'room' | 'type'> | undefined = undefined
   /** What back-pressure counts for it, once it is admitted. */
   charge: Charge | undefined = undefined
-  /** Set if its topic has turned out to have no priorities. */
+  /** Set if its topic has no priorities. */
   dropsPriority = false
   readonly isOneway: boolean
   readonly #send: WaitingSend

@@ -37,7 +37,7 @@ export const NO_ARGUMENTS = new SendCall()
 export const ONEWAY = NO_ARGUMENTS.with({ mode: 'oneway' })
 
 /**
- * Whether the last argument is a callback, as any function there is.
+ * Whether the last argument is a callback. Every function in that place is one.
  *
  * @throws InvalidArgumentError if the only argument is evidently a selector, whose message would go to any queue
  */

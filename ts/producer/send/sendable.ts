@@ -69,7 +69,7 @@ export interface TopicMessageList<Topic extends AnyTopic> extends ReadonlyArray<
 // No value is of the following types. They guide the compiler, and `package/compiler-messages.test.ts` shows how.
 
 /**
- * Makes it compare a wrong body with that of the message's tag, instead of those of all tags.
+ * Makes it compare a wrong body with the body type of the message's tag, instead of the types of all tags.
  *
  * @group Supporting types, not for direct use
  */
@@ -116,7 +116,7 @@ export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<un
   return isSerialized(given, serializer) ? withOwnBody(message) : message
 }
 
-/** Whether its body comes from the producer's serializer, or from that of its topic. */
+/** Whether its body comes from the producer's serializer, or from its topic's serializer. */
 export function isSerialized<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): boolean {
   const hasSerializer = serializer !== undefined || isDefinition(given?.topic)
   return hasSerializer && !(given instanceof Message || given instanceof MessageExt)

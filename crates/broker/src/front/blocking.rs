@@ -85,7 +85,8 @@ pub(super) fn serve_in_order(
     let (this, frame) = (front.this.clone(), frame.map(<[u8]>::to_vec));
     let (batch, pending_sends) = (session.batch.take(), std::mem::take(&mut session.pending_sends));
     let blocked_entry = session.blocked_entry.take();
-    let (of_thread, event_loop) = (Arc::clone(connection), Handle::current());
+    let of_thread = Arc::clone(connection);
+    let event_loop = Handle::current();
     let job = move || {
         let Some(front) = this.upgrade() else { return };
         // A reply and a refused one-way send start tasks.

@@ -1,4 +1,4 @@
-//! Tells this package's client of its refused one-way sends: of the first at once, and then of their count once a second.
+//! Tells this package's client of its refused one-way sends: of the first at once, then of their count each second.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -51,8 +51,8 @@ impl SessionQuotas {
         checked
     }
 
-    /// Whether a one-way send is served now. It has no response to delay, and its sender would not repeat it after a refusal. So it waits
-    /// unread, which slows the sender through its socket.
+    /// Whether a one-way send is served now. It has no response to delay, and its sender would not repeat it after a
+    /// refusal. So it waits unread, which slows the sender through its socket.
     pub(super) fn admit_oneway(
         &mut self,
         core: &Core,

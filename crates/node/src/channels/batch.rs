@@ -36,7 +36,8 @@ impl Template {
         bytes: &[u8],
         frames: &mut Frames<'_, Handler>,
     ) -> Result<()> {
-        let (mut entries, framer) = (entries_of(bytes)?, self.framer(encoding, true));
+        let mut entries = entries_of(bytes)?;
+        let framer = self.framer(encoding, true);
         frames.oneways(Some(Pending::Invoke(token)), |out, opaque| {
             entries.try_for_each(|entry| framer.oneway(out, opaque, &entry))
         });

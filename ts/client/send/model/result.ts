@@ -57,8 +57,8 @@ export interface SendResult {
   /** Whether the broker has message trace enabled. */
   readonly traceOn: boolean
   /**
-   * For a message with a `deduplicationId`: whether an earlier send has stored it. The ids and the position are then
-   * those of that first copy. For a batch, whether that holds for all its messages.
+   * For a message with a `deduplicationId`: whether an earlier send has stored it. The ids and the position then
+   * belong to that first copy. For a batch, whether that holds for all its messages.
    */
   readonly duplicate?: boolean
 }
