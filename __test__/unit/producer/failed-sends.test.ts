@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { finished, pipeline } from 'node:stream/promises'
 import { type TestContext, describe, it } from 'node:test'
-import { ConnectionError } from '../../../ts/errors.js'
+import { ConnectionError, TimeoutError } from '../../../ts/errors.js'
 import type { MessageInit } from '../../../ts/message/message.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
@@ -15,7 +15,7 @@ const RESET = new ConnectionError('reset', 'a:10911')
 const DOWN = new ConnectionError('refused', 'a:10911', { outage: true })
 const BUSY = { code: 2, remark: 'busy' }
 
-type Failure = ConnectionError | { code: number; remark: string }
+type Failure = ConnectionError | TimeoutError | { code: number; remark: string }
 
 const FORMS: Record<string, (producer: Producer, message: MessageInit) => Promise<unknown>> = {
   'a promise': (producer, message) => producer.send(message),
@@ -42,7 +42,7 @@ async function setUp(
     brokers.attempts.push(brokerName)
     const failure = brokers.fail(brokerName, queueId)
     if (failure === undefined) pending.onSent(0, queueId, 0, 0, '0A00000100002A9F0000000000000001', true, undefined)
-    else if (failure instanceof ConnectionError) pending.onFailed(failure)
+    else if (failure instanceof Error) pending.onFailed(failure)
     else pending.onResponse({ ...failure, version: 0, extFields: {}, body: Buffer.alloc(0) })
   }
   const producer = new Producer(
@@ -113,6 +113,23 @@ for (const [form, send] of Object.entries(FORMS)) {
     })
   })
 }
+
+describe('a send that is refused until its time runs out', () => {
+  const NOT_MASTER = { code: 14, remark: 'this replica is not its master now' }
+
+  it('makes no attempt that its timeout would cut off', async t => {
+    const { remoting, producer, brokers, settled } = await setUp(t, { queues: { a: 1 } })
+    brokers.fail = () => NOT_MASTER
+    await assert.rejects(settled(producer.send(MESSAGE, { timeoutMs: 502 })), { mayBeStored: false })
+    assert.equal(remoting.sends.at(-1)!.timeoutMs, 102)
+  })
+
+  it('names the refusal if its last attempt gets no response', async t => {
+    const { producer, brokers, settled } = await setUp(t, { queues: { a: 1 } })
+    brokers.fail = () => (brokers.attempts.length === 1 ? NOT_MASTER : new TimeoutError('no response', 30))
+    await assert.rejects(settled(producer.send(MESSAGE)), /no response; before that, .*not its master now/)
+  })
+})
 
 describe('a refusal that contradicts the route', () => {
   it('fails no send without a key when a topic shrinks', async t => {

@@ -265,8 +265,8 @@ export class Attempts {
     const failed = this.failed!
     if (plan.bulk !== undefined || failed.mayBeStored || failed.last.outcome !== 'refused') return false
     // The time that a former master took says nothing about the next one.
-    if (hasCause(failed.last.error, 'notMaster')) return false
-    return failed.hasTried(lane!.brokerName) && !leavesTimeToRepeat(this.deadline.leftMs, this.#lastDurationMs)
+    const refusalMs = hasCause(failed.last.error, 'notMaster') ? 0 : this.#lastDurationMs
+    return failed.hasTried(lane!.brokerName) && !leavesTimeToRepeat(this.deadline.leftMs, refusalMs)
   }
 
   /** A one-way send gets no second attempt, but one that was held has not had its first. */

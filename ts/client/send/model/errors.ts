@@ -85,8 +85,11 @@ export function sendError(
   const effort = `${attempts.length > 1 ? `${attempts.length} attempts in ` : ''}${Math.round(costMs)} ms`
   const last = attempts.at(-1)!.error
   if (last instanceof NotSupportedError) return last
+  // An attempt that got only the rest of the time says less about the cause than the refusals before it.
+  const refusal = last instanceof TimeoutError && attempts.findLast(({ error }) => error instanceof BrokerError)?.error
+  const cause = refusal ? `${last.message}; before that, ${refusal.message}` : last.message
   const error = new SendError(
-    `the send to topic ${topic} failed on ${where} after ${effort}: ${last.message.replace(ABOUT_RECALLS, '')}${adviceFor(topic, attempts)}`,
+    `the send to topic ${topic} failed on ${where} after ${effort}: ${cause.replace(ABOUT_RECALLS, '')}${adviceFor(topic, attempts)}`,
     topic,
     attempts
   )
