@@ -118,7 +118,8 @@ describe('a group that is away', () => {
   it('is shown by doctor and a metric, and is forgotten after 30 days in which the broker has run', async () => {
     await start()
     await leaveBacklog('Orders', 'billing')
-    await outliveLog(20)
+    // Half a day more, so that neither span is exactly on the edge of a day.
+    await outliveLog(20.5)
     assert.match(
       await doctor(),
       /warning broker \S+ keeps [\d.]+ K?i?B of topic Orders for group billing; the oldest unfinished message is 20 d old; .* expire in 9 d/
