@@ -15,6 +15,8 @@ use crate::input::KEEP_BYTES;
 /// From this size on, a body is written from where it lies, and the connection's event loop writes a caller's collected
 /// frames, so that the caller can prepare the next requests during the long system call.
 const LARGE_BYTES: usize = 16 * 1024;
+/// A larger body is no batch of small messages, so its caller has little else to do.
+const MAX_HANDED_BYTES: usize = 256 * 1024;
 
 /// What the next write has. The memory is reused.
 pub(super) struct Buffers<P> {
@@ -93,6 +95,8 @@ pub struct Frames<'a, H: ChannelHandler> {
     pub(super) buffers: &'a mut Buffers<H::Pending>,
     pub(super) timing: Timing,
     pub(super) now_ms: u64,
+    /// Whether the request leaves during its caller's call, and not from the queue.
+    pub(super) is_direct: bool,
 }
 
 impl<H: ChannelHandler> Frames<'_, H> {
@@ -107,7 +111,7 @@ impl<H: ChannelHandler> Frames<'_, H> {
     }
 
     /// The same for a frame that is what `write_head` appends and then `body`. A large one is copied only as far as the
-    /// socket does not take it now.
+    /// socket does not take it now, unless its caller is busy.
     pub fn request_with_body(
         &mut self,
         pending: H::Pending,
@@ -126,7 +130,7 @@ impl<H: ChannelHandler> Frames<'_, H> {
         shared.pending_requests.fetch_add(1, Ordering::Relaxed);
         let entry = Entry { pending, timing: self.timing, written_ms: self.now_ms, start_byte };
         self.buffers.requests.push((serial, entry));
-        if body.len() < LARGE_BYTES {
+        if body.len() < LARGE_BYTES || (body.len() <= MAX_HANDED_BYTES && self.is_caller_busy()) {
             return self.buffers.bytes.extend_from_slice(body);
         }
         self.channel.report_written(self.buffers.write(self.wire, body));
@@ -150,6 +154,15 @@ impl<H: ChannelHandler> Frames<'_, H> {
     /// Fails a request for which no frame can be written.
     pub fn unsendable(&self, pending: H::Pending, error: &dyn Display) {
         self.refuse(pending, Failure::unsendable(self.channel.address(), error));
+    }
+
+    /// A caller with other requests in flight has their responses to handle, and a copy takes less of its time than the
+    /// write. A patient request is a part of a bulk, which is limited by the CPU time of all threads.
+    fn is_caller_busy(&self) -> bool {
+        self.is_direct
+            && !self.timing.terms.is_patient
+            && self.wire.connection.is_plain()
+            && !self.wire.in_flight.lock().requests.is_empty()
     }
 
     fn append(&mut self, write: impl FnOnce(&mut Vec<u8>, i32) -> Result<(), FrameError>) -> Result<u64, FrameError> {

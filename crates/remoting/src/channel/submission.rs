@@ -29,7 +29,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
     /// Adds a request. The handler [frames](ChannelHandler::frame) it from `bytes`, which are copied if it has to wait.
     pub fn add(&mut self, request: H::Request, terms: Terms, bytes: &[u8]) {
         if self.has_room() && self.state.queue.is_clear_for(terms.subqueue) {
-            return self.frame(request, Timing::new(terms, self.now_ms), bytes);
+            return self.frame(request, Timing::new(terms, self.now_ms), bytes, true);
         }
         self.enqueue(request, terms, || Content::Copied(bytes.to_vec()));
     }
@@ -38,7 +38,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
         self.state.buffers.len() < WRITE_BYTES && self.wire.as_ref().is_some_and(|wire| wire.has_room())
     }
 
-    fn frame(&mut self, request: H::Request, timing: Timing, bytes: &[u8]) {
+    fn frame(&mut self, request: H::Request, timing: Timing, bytes: &[u8], is_direct: bool) {
         let &mut Self { channel, now_ms, .. } = self;
         let Some(wire) = &self.wire else { unreachable!("only a connection has room") };
         let check_at_ms = timing.terms.is_long_poll.then(|| channel.next_check_ms(wire, now_ms));
@@ -46,7 +46,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
         if timing.terms.is_awaited_send() {
             self.sweep_at_ms = self.sweep_at_ms.min(now_ms + MAX_SILENCE_MS);
         }
-        let mut frames = Frames { channel, wire, buffers: &mut self.state.buffers, timing, now_ms };
+        let mut frames = Frames { channel, wire, buffers: &mut self.state.buffers, timing, now_ms, is_direct };
         channel.shared.handler.frame(request, bytes, &mut frames);
     }
 
@@ -92,7 +92,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
                 continue;
             }
             taken_bytes += content.bytes().len();
-            self.frame(request, timing, content.bytes());
+            self.frame(request, timing, content.bytes(), false);
             if let Content::Released(buffer) = content {
                 self.channel.shared.handler.reuse(buffer);
             }

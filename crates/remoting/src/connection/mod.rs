@@ -284,6 +284,11 @@ impl Connection {
         !self.closed.load(Ordering::Acquire)
     }
 
+    /// Whether frames reach the socket as they are, without a copy for their encryption or compression.
+    pub(crate) fn is_plain(&self) -> bool {
+        !self.is_encrypted() && self.outbound.lock().to_compress.is_none()
+    }
+
     fn is_encrypted(&self) -> bool {
         self.encrypted.load(Ordering::Acquire)
     }
