@@ -44,7 +44,8 @@ export function watchEnabled(member: GroupMember, gate: CallGate, signal: AbortS
 }
 
 async function isEnabledAt({ instance, config, popping }: GroupMember, brokerName: string): Promise<boolean> {
-  if (popping?.isEnabledAt !== undefined) return popping.isEnabledAt(brokerName)
+  const isEnabled = popping?.isEnabledAt(brokerName)
+  if (isEnabled !== undefined) return isEnabled
   const settings = await fetchGroupSettings(instance, instance.requireMaster(brokerName), config.consumerGroup)
   return settings.consumeEnable !== false
 }

@@ -20,13 +20,13 @@ import { Membership } from '../member/membership.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 import type { LiteTopicContext, LiteTopicListener } from './context.js'
 import { liteHealthOf } from './health.js'
-import type { Change } from './link.js'
-import { Links } from './links.js'
 import type { LiteTopicConsumerConfig, LiteTopicConsumerOptions } from './options.js'
 import { readLiteTopicConsumerOptions } from './options.js'
-import { LiteService } from './service.js'
+import { LiteSink } from './sink.js'
+import type { LiteSources } from './sources.js'
 import type { LiteTopicStart } from './start.js'
 import { checkStart } from './start.js'
+import type { Change } from './subscription-sync.js'
 import { DefinedTopics } from '../subscription/defined-topics.js'
 
 /** Options of `LiteTopicConsumer#subscribe()`. */
@@ -64,7 +64,7 @@ export class LiteTopicConsumer<
   readonly #early: Change[] = []
   #listener: LiteTopicListener | undefined
   /** Exists once the consumer starts. */
-  #links: Links | undefined
+  #sources: LiteSources | undefined
   readonly #gate = new CallGate()
 
   static {
@@ -87,14 +87,14 @@ export class LiteTopicConsumer<
       kind: () => this.#kind(),
       join: member => {
         member.subscriptions.current.set(config.topic, buildSubscriptionData(config.topic, SUB_ALL, Date.now()))
-        return this.#links!.start()
+        return this.#sources!.receiver.start()
       },
-      reset: () => (this.#links = undefined),
+      reset: () => (this.#sources = undefined),
       inner: {
         // A heartbeat would create an ordinary group on a broker that does not have this one yet.
         consumerData: () => undefined,
-        updateTopicRoute: () => this.#links?.update(),
-        liteTopicLost: name => this.#links?.lost(name)
+        updateTopicRoute: () => this.#sources?.receiver.update(),
+        liteTopicLost: name => this.#sources?.lost(name)
       }
     })
     super(membership)
@@ -147,7 +147,7 @@ export class LiteTopicConsumer<
     } catch (error) {
       // Otherwise the broker would also refuse each periodic update, which lists all subscriptions.
       for (const name of added) this.#names.delete(name)
-      this.#links?.resume()
+      this.#sources?.receiver.resume()
       throw error
     }
   }
@@ -187,7 +187,7 @@ export class LiteTopicConsumer<
   /** Reports which brokers respond, and the lag of the whole group. `queues` is empty. @throws AbortedError if the signal fires */
   override async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
     if (this.state !== ServiceState.RUNNING) return super.health(options)
-    return liteHealthOf(this.#links!, checkedSignal(options.signal))
+    return liteHealthOf(this.#sources!, checkedSignal(options.signal))
   }
 
   #checked(names: string | Iterable<string>): string[] {
@@ -199,7 +199,7 @@ export class LiteTopicConsumer<
   async #change(change: Change): Promise<void> {
     if (change.names.length === 0) return
     if (this.state !== ServiceState.RUNNING) this.#early.push(change)
-    await this.#links?.change(change)
+    await this.#sources?.change(change)
   }
 
   /** What each start sends first. A subscription that made an earlier start fail may have been removed since. */
@@ -225,12 +225,15 @@ export class LiteTopicConsumer<
       gate: this.#gate
     } as const
     const reading = { ...config, schemas: this.#definitions }
-    let service: LiteService
     return {
       consumeType: 'CONSUME_POP',
       orderly: false,
-      createArrivals: member => (service = new LiteService(member, setup, () => this.#links!.wake())),
-      createPopping: member => (this.#links = new Links(member, reading, service, this.#names, this.#earlyChanges()))
+      createArrivals: member => {
+        const sink = new LiteSink(member, setup, reading, { names: this.#names, early: this.#earlyChanges() })
+        this.#sources = sink.receiver.sources
+        return sink.service
+      },
+      createPopping: () => this.#sources!.receiver
     }
   }
 }

@@ -12,10 +12,9 @@ import { statusError } from '../listener/types.js'
 import type { GroupMember } from '../member/group-member.js'
 import { REFUSED_RETRY_MS } from '../member/send-back.js'
 import type { Faults } from '../pop/intake.js'
-import { Leases } from '../pop/leases.js'
-import { PopRequests } from '../pop/requests.js'
+import type { Leases } from '../pop/leases.js'
 import { retryDelayMs } from '../pop/retries.js'
-import type { Arrivals } from '../queues/arrivals.js'
+import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import type { Batch } from './batch.js'
 import type { LiteTopicContext } from './context.js'
 import { HeldName } from './held-name.js'
@@ -43,7 +42,7 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   readonly #faults: WeakMap<MessageExt, Error>
   readonly #suspensions = new WeakMap<Context, number>()
 
-  constructor(member: GroupMember, setup: CallSetup, onCapacity: () => void) {
+  constructor(member: GroupMember, setup: CallSetup, leases: Leases, onCapacity: () => void) {
     const options = serialOptions(member, setup, CONCURRENT_STATUSES)
     const faults = new WeakMap<MessageExt, Error>()
     super({
@@ -55,10 +54,10 @@ export class LiteService extends SerialService<Context> implements Arrivals {
         return options.sendToDeadLetters(message, failure, cause)
       }
     })
-    const { consumerGroup, mqClientApiTimeout } = (this.#config = setup.config)
+    this.#config = setup.config
     this.#member = member
     this.#faults = faults
-    this.leases = new Leases(new PopRequests(member.instance, consumerGroup), mqClientApiTimeout, member.report)
+    this.leases = leases
   }
 
   /** Takes the next messages of one lite topic. The caller already holds their leases. */
@@ -104,18 +103,18 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   }
 
   /**
-   * Leaves the lite topics that arrived before this time, and still wait for a busy worker, to the other members.
+   * Leaves the stale lite topics that still wait for a busy worker to the other members.
    *
    * @returns the names of their brokers
    */
-  dropWaiting(beforeMs: number): string[] {
+  dropWaiting(isStale: (queue: HeldMessages) => boolean): string[] {
     // With a free worker they only wait for the event loop. Behind a listener that blocks it, the same lite topic would
     // come first in every pop, and the others would always go back.
     if (this.idle.length > 0) return []
     const brokerNames: string[] = []
     for (const serialQueue of this.waiting.toArray()) {
       const held = serialQueue.processQueue as HeldName
-      if (held.dropped || !held.canHandBack || held.heldSinceMs >= beforeMs) continue
+      if (held.dropped || !held.canHandBack || !isStale(held)) continue
       // The broker would have a message run again that only waits to become a dead letter.
       if (held.hasStarted && this.isDoomed(serialQueue.peek(1)[0]!)) continue
       this.drop(serialQueue.id!)

@@ -85,7 +85,7 @@ function inflated(bytes: Buffer): Buffer {
 
 /** In pull mode such a call holds back the offset, which tools see. */
 function slowCallsOf({ arrivals, popping }: GroupMember): Record<string, string> {
-  if (popping?.invisibleTimeMs === undefined) return {}
+  if (popping === undefined) return {}
   const limitMs = Math.max(IDLE_MS, popping.invisibleTimeMs)
   const slow = (arrivals.listenerState?.()?.calls ?? []).map(({ runningMs }) => runningMs).filter(ms => ms >= limitMs)
   if (slow.length === 0) return {}

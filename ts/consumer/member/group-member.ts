@@ -456,7 +456,7 @@ export class GroupMember {
   }
 
   async #findTopic(topic: string): Promise<void> {
-    if ((await this.instance.updateTopicRoute(topic)) === undefined) this.popping?.topicMissing?.(topic)
+    if ((await this.instance.updateTopicRoute(topic)) === undefined) this.popping?.topicMissing(topic)
   }
 
   /** One broker that is down must not stop the start. */

@@ -14,16 +14,16 @@ export interface Popping {
   readonly queues: readonly SharedQueue[]
   /** Where each message that it holds is from. */
   readonly checkpoints: readonly { readonly brokerName: string }[]
-  /** What its pops ask for. Absent for lite topics, whose lag shows a call that hangs. */
-  readonly invisibleTimeMs?: number
+  /** What its pops ask for. */
+  readonly invisibleTimeMs: number
   /** Whether it is a member over gRPC, and must therefore be absent from the heartbeats of remoting. */
-  readonly isBehindProxy?: boolean
+  readonly isBehindProxy: boolean
   /** @throws NotSupportedError if a broker has no POP, BrokerError if it rejects a filter */
   start(): Promise<void>
   /** A subscribed topic does not exist yet, so a new group must not skip its first messages. */
-  topicMissing?(topic: string): void
-  /** Asks a broker whether the group is enabled, if the group's settings must not be read for that. */
-  isEnabledAt?(brokerName: string): Promise<boolean>
+  topicMissing(topic: string): void
+  /** Asks a broker whether the group is enabled. Undefined if the group's settings may be read for that. */
+  isEnabledAt(brokerName: string): Promise<boolean> | undefined
   /** Applies changes of subscriptions and routes. */
   update(): void
   /** Retries failed requests now, and continues after a suspension. */

@@ -51,12 +51,13 @@ export class Intake {
     queue: PoppedMessages,
     { tagsSet }: SubscriptionData,
     retryLimit: number
-  ): Promise<MessageExt[]> {
+  ): Promise<readonly MessageExt[]> {
     // Brokers compare only the hashes of tags.
     const matching = tagsSet.length === 0 ? messages : messages.filter(message => this.#passes(message, tagsSet))
     const picked = this.#member.pick(matching, queue.userQueue)
     if (picked.length < messages.length) this.#leases.finish(messages.filter(message => !picked.includes(message)))
     const faults = await faultsOf(picked, retryLimit, this.#options, this.#member.report)
+    if (faults.size === 0) return picked
     for (const [message, fault] of faults) {
       if (fault === 'skip') this.#leases.finish([message])
       else this.#deadLetter(message, fault)

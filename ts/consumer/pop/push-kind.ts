@@ -6,8 +6,8 @@ import { concurrentOptions } from '../listener/kinds.js'
 import { EventsAndRequests, RequestService } from '../listener/request-calls.js'
 import type { ConsumerKind } from '../member/group-member.js'
 import type { OwnFilter } from './intake.js'
-import type { PopSink } from './receiver.js'
-import { PopReceiver } from './receiver.js'
+import type { PopSink, Receiver } from './receiver.js'
+import { receiverOfTopics } from './topic-sources.js'
 
 /** By push consumer. It is read at the consumer's start. */
 export const ownFilterOf = new WeakMap<object, OwnFilter>()
@@ -23,7 +23,7 @@ export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined):
   const reading = { ...config, schemas: setup.listeners }
   let services: ConsumeConcurrentlyService[]
   let arrivals: ConsumeConcurrentlyService | EventsAndRequests
-  let receiver: PopReceiver
+  let receiver: Receiver
   const sink: PopSink = {
     renews: true,
     ownFilter,
@@ -53,6 +53,6 @@ export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined):
       services = requests ? [events, requests] : [events]
       return (arrivals = requests ? new EventsAndRequests(events, requests) : events)
     },
-    createPopping: member => (receiver = new PopReceiver(member, sink, reading))
+    createPopping: member => (receiver = receiverOfTopics(member, sink, reading))
   }
 }

@@ -1,17 +1,18 @@
-import type { Source } from './sources.js'
+import type { Source } from './source.js'
 
 /**
- * Compares the brokers of each priority topic, so that free workers go to the broker with the most urgent jobs. Only
- * this package's brokers say what they offer. A source that has a backlog and does not say so simply takes its turn.
+ * Compares the brokers of each topic, so that free workers go to the broker with the most urgent jobs. This package's
+ * brokers state the highest priority in their backlog. A source that has a backlog and no offer simply takes its turn.
  */
 export class Ranking {
+  static readonly #withoutOffers = new Ranking([], 0)
   /** The sources that compete with an offer of another broker, each with the best such offer. */
   readonly #rivalOffers = new Map<Source, number>()
   readonly #nowMs: number
   /** Whether an offer is on its way, which may change the order. */
   #awaitsOffer = false
 
-  constructor(sources: readonly Source[], nowMs: number) {
+  private constructor(sources: readonly Source[], nowMs: number) {
     this.#nowMs = nowMs
     for (const rival of sources) {
       const { offer, subscription } = rival
@@ -19,14 +20,13 @@ export class Ranking {
       for (const source of sources) {
         if (source === rival || source.subscription.topic !== subscription.topic) continue
         this.#rivalOffers.set(source, Math.max(offer, this.#rivalOffer(source)))
-        this.#awaitsOffer ||= source.probes > 0 && source.isResponsive(nowMs)
+        this.#awaitsOffer ||= source.isProbed && source.isResponsive(nowMs)
       }
     }
   }
 
-  /** Whether it affects any source. */
-  get isContested(): boolean {
-    return this.#rivalOffers.size > 0
+  static of(sources: readonly Source[], nowMs: number): Ranking {
+    return sources.some(hasOffer) ? new Ranking(sources, nowMs) : Ranking.#withoutOffers
   }
 
   get awaitsOffer(): boolean {
@@ -37,12 +37,13 @@ export class Ranking {
    * The sources to ask first, because a job that has arrived there since their last response could be the most urgent.
    */
   outdated(): Source[] {
-    if (this.#awaitsOffer) return []
+    if (this.#awaitsOffer || this.#rivalOffers.size === 0) return []
     return [...this.#rivalOffers.keys()].filter(source => {
       if (!source.isReady) return false
       // A long poll would take a job of any priority, and asking ends it.
       if (source.isHeld) return this.isOutranked(source)
-      return source.inFlight === 0 && this.#nowMs >= source.freshUntilMs && rankOf(source) <= this.#rivalOffer(source)
+      const isStale = source.pops.length === 0 && this.#nowMs >= source.freshUntilMs
+      return isStale && rankOf(source) <= this.#rivalOffer(source)
     })
   }
 
@@ -58,6 +59,10 @@ export class Ranking {
   #rivalOffer(source: Source): number {
     return this.#rivalOffers.get(source) ?? 0
   }
+}
+
+function hasOffer({ offer }: Source): boolean {
+  return offer !== undefined
 }
 
 function rankOf({ hasBacklog, offer }: Source): number {

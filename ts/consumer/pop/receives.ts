@@ -9,8 +9,8 @@ import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { endsWithin } from '../queues/in-flight.js'
 import type { SimpleConsumerConfig } from './options.js'
-import type { Demand, PopSink } from './receiver.js'
-import { PopReceiver } from './receiver.js'
+import type { Demand, PopSink, Receiver } from './receiver.js'
+import { receiverOfTopics } from './topic-sources.js'
 import type { ReadingOptions } from '../member/deserializing.js'
 
 /** A message's remaining invisible time may differ by this fraction from what the caller asked for. */
@@ -36,7 +36,7 @@ interface Waiter extends ReceiveRequest {
 
 /** Matches the `receive()` calls of a simple consumer with popped messages, first come, first served. */
 export class Receives implements Arrivals, PopSink {
-  readonly receiver: PopReceiver
+  readonly receiver: Receiver
   readonly renews = false
   readonly concurrency = 1
   readonly maxSpan = Infinity
@@ -55,7 +55,7 @@ export class Receives implements Arrivals, PopSink {
     this.#member = member
     this.#hooks = hooks
     this.#defaultInvisibleTimeMs = config.invisibleTimeMs
-    this.receiver = new PopReceiver(member, this, config)
+    this.receiver = receiverOfTopics(member, this, config)
   }
 
   receive(request: ReceiveRequest): Promise<MessageExt[]> {
