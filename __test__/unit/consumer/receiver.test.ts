@@ -52,6 +52,7 @@ async function setUp(t: TestContext) {
     config: { consumerGroup: 'g', mqClientApiTimeout: 3_000 },
     subscriptions: { current: new Map([['T', buildSubscriptionData('T', '*', 0)]]) },
     stats: () => stats,
+    retryLimit: async () => Infinity,
     report: assert.ifError
   } as unknown as GroupMember
   const demand = { count: 0, invisibleTimeMs: INVISIBLE_MS, waitMs: Infinity }
