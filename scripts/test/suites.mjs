@@ -39,7 +39,7 @@ const SLOW_FILES = [
   // They wait for slow links, and for locks and invisible times to run out.
   ...integration('network', ['receiving-long']),
   // They start a process for each program of the manual, or use features that have tests of their own.
-  ...integration('manual', ['documented-programs', 'examples', 'job-queue-example']),
+  ...integration('manual', ['documented-programs', 'examples', 'job-queue-example', 'sqlite-sink']),
   ...integration('package', ['package']),
   ...integration('security', ['secured-commands'])
 ]

@@ -11,10 +11,12 @@ import type { InferredDeserializer, Received, TypedMessage } from './config/dese
 import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-member.js'
 import { Membership } from './member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
+import type { BatchContext } from './listener/batch-context.js'
+import type { BatchLimits } from './listener/batch-rules.js'
 import { CallGate, definePaused } from './listener/call-gate.js'
 import { pullKind } from './listener/kinds.js'
 import type { AnyListener, SchemaHandler, TagHandlers, TopicHandlers } from './listener/handlers.js'
-import { expressionOf, isByTag, parseHandler, parseTagHandlers } from './listener/handlers.js'
+import { expressionOf, isByTag, parseBatchHandler, parseHandler, parseTagHandlers } from './listener/handlers.js'
 import type { OrderlyOptions } from './listener/listeners.js'
 import { Listeners } from './listener/listeners.js'
 import { requestCallsOf } from './listener/request-calls.js'
@@ -71,6 +73,9 @@ type Resembled<Topic extends AnyTopic, Keys extends string, Second, Third, Fourt
           options?: PartialOption & Partial<OrderlyOptions<FallbackMessage<Topic>>>
         ]
 type SelectedTag<Topic extends AnyTopic, Filter> = Filter extends TagOf<Topic> ? Filter : TagOf<Topic>
+
+/** The options of `subscribeBatches()`. */
+export type BatchOptions<Message extends MessageExt = MessageExt> = BatchLimits & Partial<OrderlyOptions<Message>>
 
 /**
  * Receives messages as a member of a consumer group, and passes them to a listener
@@ -306,6 +311,42 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     this.#subscribe(topic, expression, handlers, orderly, handlers.has(SUB_ALL))
   }
 
+  /**
+   * Subscribes to a topic with a handler that gets its messages in batches, for example to write them to a database.
+   *
+   * ```ts
+   * consumer.subscribeBatches(Orders, 'paid', messages => insert(messages.map(m => m.value)), { maxMessages: 200 })
+   * ```
+   *
+   * A batch fills from all queues of this member, and has the messages of each queue in their order. It starts when it
+   * is full, or when its oldest message has waited for `maxWaitMs`. Up to `consumeThreadMax` batches run at a time;
+   * with `orderly`, no two of them have the same queue or key.
+   *
+   * Returning acknowledges all messages but those passed to `context.fail()`. Throwing retries them all. A message
+   * comes alone from its third attempt on, and once more before it would become a dead letter for its batch's failure.
+   *
+   * @throws InvalidArgumentError if the topic, the filter, the handler or the schema is invalid
+   * @throws ConfigError if an option is invalid, or the consumer is running and its handlers have another `orderly`
+   */
+  subscribeBatches<Own = Value>(
+    topic: string,
+    expression: Expression,
+    handler: (messages: Received<NoInfer<Own>>[], context: BatchContext) => unknown,
+    options?: BatchOptions<Received<NoInfer<Own>>> & Partial<Pick<SchemaHandler<Own, never>, 'schema'>>
+  ): void
+  subscribeBatches<Topic extends AnyTopic, Tag extends TagOf<Topic> = TagOf<Topic>>(
+    topic: Topic,
+    filter: TagFilter<Tag>,
+    handler: (messages: TopicMessage<Topic, Tag>[], context: BatchContext) => unknown,
+    options?: BatchOptions<TopicMessage<Topic, Tag>>
+  ): void
+  subscribeBatches(topic: string | TopicDefinition, filter: Expression, handler: unknown, options?: object): void {
+    const { handlers, orderly } = parseBatchHandler(nameOf(topic), handler, options)
+    // `Listeners` checks the value.
+    const ordering = orderly === undefined ? undefined : ({ orderly } as OrderlyOptions<never>)
+    this.#subscribe(topic, filter ?? null, handlers, ordering)
+  }
+
   #subscribe(
     topic: string | TopicDefinition,
     expression: TagFilter<string>,
@@ -336,7 +377,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   /**
    * Sets the listener, which gets batches of up to `consumeMessageBatchMaxSize` messages. Pass `{ orderly: ... }` to
    * preserve order. It serves every topic that has no handler of its own. A second call replaces the listener and
-   * reports a `ConfigError`. Unless you need batches, prefer `subscribe(topic, tags, handler)`.
+   * reports a `ConfigError`. Each batch is from one queue, and does not wait for further messages. Prefer
+   * {@link subscribe} with a handler, or {@link subscribeBatches}.
    *
    * A message whose body cannot be decompressed is reported and dead-lettered (with `BROADCASTING`, dropped) without a
    * call.

@@ -119,9 +119,15 @@ function sendErrorType(error: RocketMQError): string {
   return error.attempts.at(-1)?.error.code ?? error.code
 }
 
+function areOfOneQueue(messages: readonly MessageExt[]): boolean {
+  const { brokerName, queueId } = messages[0]!
+  return messages.every(message => message.queueId === queueId && message.brokerName === brokerName)
+}
+
 /** What the spans and metrics of listener calls share. */
-function processAttributes({ topic, consumerGroup, messageQueue }: ProcessEvent): Attributes {
+function processAttributes({ topic, consumerGroup, messageQueue, messages }: ProcessEvent): Attributes {
   const attributes = queueAttributes(topic, consumerGroup, messageQueue)
+  if (messages.length > 1 && !areOfOneQueue(messages)) delete attributes['messaging.destination.partition.id']
   attributes['messaging.system'] = attributes['messaging.system.name'] = SYSTEM
   attributes['messaging.operation.name'] = PROCESS
   attributes['messaging.operation.type'] = PROCESS

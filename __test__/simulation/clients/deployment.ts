@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
+  type BatchContext,
   LitePullConsumer,
   LiteTopicConsumer,
   type MessageExt,
@@ -42,6 +43,7 @@ export class Deployment {
   readonly calls = new Map<number, string[]>()
   readonly #consumers: Consumer[] = []
   #runningSlowCalls = 0
+  #members = 0
 
   private constructor(
     private readonly world: World,
@@ -118,6 +120,16 @@ export class Deployment {
     const consumeMode = kind === 'pop' ? 'POP' : 'PULL'
     const consumeMessageBatchMaxSize = kind === 'batch' ? 3 : 1
     const consumer = new PushConsumer({ ...options, consumeMode, consumeMessageBatchMaxSize, retry: RETRY })
+    // Each deployment changes between single messages and batches that fail in part.
+    if (this.#members++ % 2 === 1) {
+      const orderly = { orderly: { orderly: true }, keyed: { orderly: 'orderingKey' } } as const
+      consumer.subscribeBatches(name, expression, (messages, { fail }) => this.#handle(member, messages, fail), {
+        maxMessages: 4,
+        maxWaitMs: 30,
+        ...((kind === 'orderly' || kind === 'keyed') && orderly[kind])
+      })
+      return consumer
+    }
     consumer.subscribe(name, expression)
     if (kind === 'batch') consumer.registerMessageListener(messages => this.#handle(member, messages))
     else if (kind === 'concurrent' || kind === 'pop') consumer.eachMessage(handle)
@@ -144,9 +156,9 @@ export class Deployment {
     }
   }
 
-  async #handle(member: string, messages: readonly MessageExt[]): Promise<void> {
+  async #handle(member: string, messages: readonly MessageExt[], fail?: BatchContext['fail']): Promise<void> {
     const ids = messages.map(({ body }) => Number(String(body)))
-    const fails = ids.some(id => !this.calls.has(id) && this.callsDue(id) > 1)
+    const failed = messages.filter((_, at) => !this.calls.has(ids[at]!) && this.callsDue(ids[at]!) > 1)
     for (const id of ids) {
       this.calls.set(id, [...(this.calls.get(id) ?? []), member])
       this.world.trace.count('consumed', `${id} of ${this.name} by ${member}`)
@@ -156,6 +168,10 @@ export class Deployment {
       await sleep(SLOW_CALL_MS)
       this.#runningSlowCalls--
     }
-    if (fails) throw new Error(`message ${ids.join()} fails once`)
+    for (const message of failed) {
+      const error = new Error(`message ${message.body} fails once`)
+      if (fail === undefined) throw error
+      fail(message, error)
+    }
   }
 }

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { MessageExt } from '../../../ts/index.js'
+import type { BatchContext, MessageExt } from '../../../ts/index.js'
 import { keyOf } from '../model/topic.js'
 import { type Delivery, checkDelivery } from '../oracle/delivery.js'
 import type { Member } from './member.js'
@@ -10,8 +10,11 @@ export class Listener {
 
   constructor(private readonly member: Member) {}
 
-  /** @returns how many messages succeeded; those behind the first failure fail with it */
-  async process(batch: readonly MessageExt[], signal: AbortSignal): Promise<number> {
+  /**
+   * @param fail takes each failed message. Without it, those behind the first failure fail with it
+   * @returns how many messages succeeded
+   */
+  async process(batch: readonly MessageExt[], signal: AbortSignal, fail?: BatchContext['fail']): Promise<number> {
     const { world, subscriber, name } = this.member
     const deliveries = batch.map(message => this.#receive(message))
     try {
@@ -24,9 +27,11 @@ export class Listener {
     }
     let succeeded = 0
     for (const [at, { message }] of deliveries.entries()) {
+      const isBehindFailure = fail === undefined && at > succeeded
       const fails =
-        at > succeeded || (subscriber.canRetry && subscriber.of(message).failures < (message.spec.fails ?? 0))
-      if (!fails) succeeded++
+        isBehindFailure || (subscriber.canRetry && subscriber.of(message).failures < (message.spec.fails ?? 0))
+      if (fails) fail?.(batch[at]!, new Error('planned failure'))
+      else succeeded++
       subscriber.record(message, !fails, world.model.next())
       world.trace.count(fails ? 'failed' : 'consumed', `${message.id} by ${name}`)
     }

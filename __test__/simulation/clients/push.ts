@@ -35,6 +35,14 @@ export function pushClient({ subscriber, options, listener, registry }: Member):
       context.ackIndex = (await listener.process(messages, context.signal)) - 1
     })
   }
+  if (kind === 'batch' || kind === 'pop') {
+    consumer.subscribeBatches(
+      TOPICS[1],
+      EXPRESSIONS[filter],
+      async (messages, { signal, fail }) => void (await listener.process(messages, signal, fail)),
+      { maxMessages: 4, maxWaitMs: 10 }
+    )
+  }
 
   return {
     consumer,

@@ -127,7 +127,7 @@ const OWN_OPTIONS = {
    * `{ max: 100 }`. The limit applies to each consumer, not to the group. @default none
    */
   rateLimit: custom<RateLimit | undefined, RateLimitOptions>(undefined, parseRateLimit),
-  /** The maximum number of messages in one listener call. @default 1 */
+  /** The maximum number of messages in one call of the listener of `registerMessageListener()`. @default 1 */
   consumeMessageBatchMaxSize: int(1, 1, 1_024),
   /**
    * The time limit of a listener call, in minutes. After it, `onError` gets a `ConsumeTimeoutError`. Unless the call is

@@ -4,9 +4,12 @@ import { NotSupportedError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageList } from '../../message/message-list.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { timers } from '../../timers.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { WaitingMessages } from '../queues/waiting-messages.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
+import type { Failure, Failures } from './failures.js'
+import { failuresOf } from './failures.js'
 import { ConsumeTimeoutError, stillRunningError } from './timeout-error.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
@@ -22,12 +25,13 @@ const TIMED_OUT = 3
 /** The time that a call gets to end after its `timeoutSignal` has fired. */
 const ABORT_GRACE_MS = 1_000
 
-/** Messages that wait for the listener. */
-interface Pulled extends Source {
-  readonly messages: WaitingMessages
+/** A failed message, with the delay level of its retry. */
+interface Failed extends Failure {
+  readonly message: MessageExt
+  readonly delayLevel: number
 }
 
-export type ConcurrentWorker = ListenerWorker<Pulled, ConsumeConcurrentlyContext>
+export type ConcurrentWorker = ListenerWorker<Source, ConsumeConcurrentlyContext>
 
 /** What a consume service needs of its consumer. */
 export interface ConsumeServiceOptions extends ListenerServiceOptions<ConsumeConcurrentlyContext> {
@@ -39,6 +43,8 @@ export interface ConsumeServiceOptions extends ListenerServiceOptions<ConsumeCon
   readonly sendMessageBack?: ((message: MessageExt, delayLevel: number, error: Error) => Promise<void>) | undefined
   /** The milliseconds before a retry in this process; undefined if the message has no attempt left. */
   readonly localDelayMs?: (message: MessageExt, delayLevel: number) => number | undefined
+  /** Whether a message has no attempt left after its current one. Never rejects. */
+  readonly isLastAttempt: (message: MessageExt) => Promise<boolean>
 }
 
 /**
@@ -46,9 +52,10 @@ export interface ConsumeServiceOptions extends ListenerServiceOptions<ConsumeCon
  * (`impl/consumer/ConsumeMessageConcurrentlyService.java`). A synchronous call allocates no promise.
  */
 export class ConsumeConcurrentlyService
-  extends ListenerService<Pulled, ConsumeConcurrentlyContext>
+  extends ListenerService<Source, ConsumeConcurrentlyContext>
   implements Arrivals
 {
+  protected readonly keepsOrder = false
   readonly #options: ConsumeServiceOptions
   /** Replaced workers whose calls have not ended. */
   readonly #overdue = new Set<ConcurrentWorker>()
@@ -62,18 +69,25 @@ export class ConsumeConcurrentlyService
     return this.#overdue.size
   }
 
-  /** How many more messages could start right now. */
-  get capacity(): number {
+  /** How many more messages could start right now, if a call takes `callSize` of them. */
+  capacityFor(callSize: number): number {
     if (this.gate.isPaused) return 0
-    let free = Math.min(this.idle.length * this.#options.batchMaxSize, this.limiter?.available() ?? Infinity)
+    const { openShare, openCount } = this.batcher
+    const permits = (this.limiter?.available() ?? Infinity) - openCount
+    let free = Math.min(Math.ceil((this.idle.length - openShare) * callSize), permits)
     for (const { messages } of this.waiting.toArray()) free -= messages.length
     return free
   }
 
-  /** Removes and returns the messages of the stale queues that have not started. */
-  withdraw(isStaleQueue: (queue: HeldMessages) => boolean): MessageExt[] {
+  /**
+   * Removes and returns the messages of the stale queues that have not started.
+   *
+   * @param mayFill whether messages may go on waiting for a fuller batch
+   */
+  withdraw(isStaleQueue: (queue: HeldMessages) => boolean, mayFill = true): MessageExt[] {
+    this.batcher.release(queue => !mayFill || !this.admits(queue))
     const waiting = [...this.heldBack, ...this.waiting.toArray()]
-    const isStale = ({ processQueue }: Pulled): boolean => isStaleQueue(processQueue)
+    const isStale = ({ processQueue }: Source): boolean => isStaleQueue(processQueue)
     if (!waiting.some(isStale)) return []
     this.heldBack = this.heldBack.filter(pulled => !isStale(pulled))
     for (const pulled of this.waiting.clear()) if (!isStale(pulled)) this.waiting.push(pulled)
@@ -86,7 +100,7 @@ export class ConsumeConcurrentlyService
     if (this.stopped || processQueue.dropped || messages.length === 0) return
     const { topic, key } = processQueue.messageQueue
     const lane = this.waiting.laneOf({ topic, key: this.#options.brokerChoosesQueues === true ? topic : key })
-    this.waiting.push({ messages: new WaitingMessages(messages), processQueue, lane })
+    this.waiting.push({ messages: new WaitingMessages(messages), processQueue, lane, sinceMs: timers.now() })
     this.work()
   }
 
@@ -111,7 +125,7 @@ export class ConsumeConcurrentlyService
       if (!processQueue.dropped) this.heldBack.push(pulled)
       return false
     }
-    const next = this.due(messages.peek(this.batchSize), processQueue)
+    const next = this.due(messages.peek(1), processQueue)
     if (next.length === 0) {
       this.waiting.shift()
       return false
@@ -123,36 +137,56 @@ export class ConsumeConcurrentlyService
     return this.begin(worker, pulled, batch)
   }
 
+  protected handedOut({ messages }: Source): boolean {
+    return messages.length > 0
+  }
+
   newContext(mq: MessageQueue): ConsumeConcurrentlyContext {
     return new ConsumeConcurrentlyContext(mq, this.callSignal)
   }
 
   /** `ConsumeMessageConcurrentlyService.java#processConsumeResult`. A call that has timed out was settled then. */
   ended(worker: ConcurrentWorker, context: ConsumeConcurrentlyContext, result: string | Error): void {
-    const delayLevel = isNonRetryable(result) ? DEAD_LETTER : context.delayLevelWhenNextConsume
-    if (worker.replaced) this.#overdue.delete(worker)
-    else if (typeof result !== 'string') this.#settle(worker, 0, delayLevel, result)
-    else this.#settle(worker, acknowledgedBy(result, context, worker.messages.length), delayLevel, undefined)
+    const own = this.ownFailures(worker, context)
+    if (worker.replaced) return void this.#overdue.delete(worker)
+    const { messages } = worker
+    const acknowledged = typeof result === 'string' ? acknowledgedBy(result, context, messages.length) : 0
+    if (acknowledged === messages.length) return this.#settle(worker, own, 0)
+    const error = typeof result === 'string' ? statusError('RECONSUME_LATER') : result
+    this.#settle(worker, failuresOf(messages.slice(acknowledged), error, own), context.delayLevelWhenNextConsume)
+  }
+
+  #settle(worker: ConcurrentWorker, failures: Failures | undefined, delayLevel: number): void {
+    const { batch, endedMs } = worker
+    if (batch === undefined) this.#settlePart(worker.source!, worker.messages, failures, delayLevel, endedMs)
+    else for (const { source, messages } of batch) this.#settlePart(source, messages, failures, delayLevel, endedMs)
+    this.settled(worker)
   }
 
   /**
-   * Completes a call whose first `acknowledged` messages succeeded. If the queue's offset was released, the result is
-   * ignored: all are redelivered to the new owner, or to this member after a reset
-   * (`ConsumeMessageConcurrentlyService.java#ConsumeRequest`).
+   * If the queue's offset was released, the result is ignored: all messages are redelivered to the new owner, or to
+   * this member after a reset (`ConsumeMessageConcurrentlyService.java#ConsumeRequest`).
    */
-  #settle(worker: ConcurrentWorker, acknowledged: number, delayLevel: number, error: Error | undefined): void {
-    const { messages, endedMs } = worker
-    const processQueue = worker.source!.processQueue
-    if (!processQueue.offsetReleased) {
-      const all = acknowledged === messages.length
-      if (acknowledged > 0) this.finish(processQueue, all ? messages : messages.slice(0, acknowledged), endedMs)
-      processQueue.stats.consumed += acknowledged
-      // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
-      if (!all && !(this.stopped && delayLevel >= 0)) {
-        void this.#fail(messages.slice(acknowledged), processQueue, delayLevel, error ?? statusError('RECONSUME_LATER'))
-      }
-    }
-    this.inFlight.ended(processQueue)
+  #settlePart(
+    { processQueue }: Source,
+    messages: readonly MessageExt[],
+    failures: Failures | undefined,
+    usualLevel: number,
+    endedMs: number
+  ): void {
+    if (processQueue.offsetReleased) return
+    const done = failures === undefined ? messages : messages.filter(message => !failures.has(message))
+    if (done.length > 0) this.finish(processQueue, done, endedMs)
+    processQueue.stats.consumed += done.length
+    if (failures === undefined) return
+    const failed = messages.flatMap((message): Failed[] => {
+      const failure = failures.get(message)
+      if (failure === undefined) return []
+      const delayLevel = isNonRetryable(failure.error) ? DEAD_LETTER : usualLevel
+      // The shutdown may have caused the failure, so the message stays unfinished and uses up no attempt.
+      return this.stopped && delayLevel >= 0 ? [] : [{ ...failure, message, delayLevel }]
+    })
+    if (failed.length > 0) void this.#fail(failed, processQueue)
   }
 
   /**
@@ -164,7 +198,7 @@ export class ConsumeConcurrentlyService
     const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener } = this.#options
     const error = new ConsumeTimeoutError(worker.messages, heldMs, timeoutMs)
     this.reportCall(worker, error)
-    this.#settle(worker, 0, timeoutDelayLevel, error)
+    this.#settle(worker, failuresOf(worker.messages, error), timeoutDelayLevel)
     worker.replace()
     this.#overdue.add(worker)
     this.after(ABORT_GRACE_MS, () => this.#reportIfRunning(worker))
@@ -192,14 +226,18 @@ export class ConsumeConcurrentlyService
     this.after(delayMs, () => this.take([message], queue))
   }
 
-  async #fail(messages: readonly MessageExt[], queue: HeldMessages, delayLevel: number, cause: Error): Promise<void> {
-    const { sendMessageBack, report } = this.#options
-    queue.stats.failed += messages.length
-    if (sendMessageBack === undefined) return messages.forEach(message => this.#retryHere(message, queue, delayLevel))
-    const [kept, gone]: [MessageExt[], MessageExt[]] = [[], []]
+  async #fail(failed: readonly Failed[], queue: HeldMessages): Promise<void> {
+    const { sendMessageBack, isLastAttempt, report } = this.#options
+    queue.stats.failed += failed.length
+    const kept: MessageExt[] = []
+    const gone: MessageExt[] = []
+    const suspects: MessageExt[] = []
     this.inFlight.began(queue)
     await Promise.all(
-      messages.map(async message => {
+      failed.map(async ({ message, error: cause, isShared, delayLevel }) => {
+        // Only a failure of its own makes a message a dead letter.
+        if (isShared && (delayLevel < 0 || (await isLastAttempt(message)))) return void suspects.push(message)
+        if (sendMessageBack === undefined) return this.#retryHere(message, queue, delayLevel)
         try {
           await this.confirmed(message, queue, () => sendMessageBack(message, delayLevel, cause))
           gone.push(message)
@@ -211,6 +249,8 @@ export class ConsumeConcurrentlyService
       })
     )
     if (gone.length > 0) this.finish(queue, gone)
+    for (const message of suspects) this.batcher.isolate(message)
+    this.take(suspects, queue)
     this.#options.onCapacity?.()
     if (kept.length > 0) this.after(REFUSED_RETRY_MS, () => this.take(kept, queue))
     this.inFlight.ended(queue)

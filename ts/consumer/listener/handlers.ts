@@ -3,9 +3,12 @@ import type { StandardSchema } from '../../message/schema.js'
 import { asDeserializer } from '../../message/schema.js'
 import type { Deserializer } from '../../message/serializer.js'
 import { isOneTag } from '../../message/typed-topic.js'
+import { custom, readOptions } from '../../options.js'
 import type { Received, TypedMessage } from '../config/deserializer.js'
 import { MessageSelector } from '../subscription/message-selector.js'
 import { SUB_ALL } from '../subscription/subscription.js'
+import type { BatchRules } from './batch-rules.js'
+import { BATCH_OPTIONS } from './batch-rules.js'
 
 /** A listener or handler. The overloads of `PushConsumer` check its parameters and its result. */
 export type AnyListener = (messages: never, context: never) => unknown
@@ -37,6 +40,8 @@ export interface Handler {
   readonly schema: Deserializer<unknown> | undefined
   /** The tags that a subscription's only handler is typed for. Undefined if it takes any. */
   readonly onlyTags?: readonly string[] | undefined
+  /** Set for a batch handler. */
+  readonly batch?: BatchRules
 }
 
 /** The handlers of a topic by tag. That of {@link SUB_ALL} serves all others. */
@@ -50,6 +55,28 @@ export function isByTag(given: unknown): given is Readonly<Record<string, unknow
 /** @throws InvalidArgumentError if it is neither a function nor `{ schema, handler }` */
 export function parseHandler(topic: string, given: unknown): TopicHandlers {
   return new Map([[SUB_ALL, parseOne(`topic ${topic}`, given)]])
+}
+
+const AS_GIVEN = custom<unknown>(undefined, (_key, given) => given)
+const BATCH_HANDLER_OPTIONS = { ...BATCH_OPTIONS, orderly: AS_GIVEN, schema: AS_GIVEN }
+
+/**
+ * @returns `orderly` as it was given
+ * @throws InvalidArgumentError if the handler or its schema is invalid; ConfigError for another option
+ */
+export function parseBatchHandler(
+  topic: string,
+  handler: unknown,
+  options: object | undefined
+): { readonly handlers: TopicHandlers; readonly orderly: unknown } {
+  if (typeof handler !== 'function') {
+    throw new InvalidArgumentError(
+      `the batch handler of topic ${topic} must be a function, not ${quoted(handler)}: subscribeBatches(topic, '*', handler)`
+    )
+  }
+  const { orderly, schema, ...limits } = readOptions('subscribeBatches()', BATCH_HANDLER_OPTIONS, options)
+  const parsed = parseOne(`topic ${topic}`, schema === undefined ? handler : { handler, schema })
+  return { handlers: new Map([[SUB_ALL, { ...parsed, batch: { ...limits, isHandler: true } }]]), orderly }
 }
 
 /** @throws InvalidArgumentError if there is no handler, or a tag or a handler is invalid */

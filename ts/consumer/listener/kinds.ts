@@ -33,7 +33,6 @@ const MAX_LOCAL_DELAY_MS = 30_000
 export interface CallSetup {
   readonly listeners: Pick<Listeners, 'dispatch'>
   readonly ordering: Ordering
-  readonly batchMaxSize: number
   readonly config: PushConsumerConfig
   readonly hooks: ConsumerHooks
   readonly gate: CallGate
@@ -63,9 +62,13 @@ export function pullKind(setup: ListenerSetup): ConsumerKind {
 
 export function concurrentOptions(member: GroupMember, setup: ListenerSetup): ConsumeServiceOptions {
   const { config } = setup
+  const retryLimit = ({ brokerName }: MessageExt): number | Promise<number> =>
+    member.clustering ? member.retryLimit(brokerName) : localRetryLimit(config)
   return {
     ...serviceOptions(member, setup, CONCURRENT_STATUSES),
     values: member.deserializing,
+    batching: setup.listeners,
+    isLastAttempt: async message => !hasAttempt(message, await retryLimit(message), 'next'),
     timeoutDelayLevel: config.retry.backoff === undefined ? undefined : 0,
     ...(member.clustering
       ? { sendMessageBack: sendingBack(member, config) }
@@ -90,12 +93,17 @@ function orderlyService(member: GroupMember, setup: ListenerSetup): ConsumeOrder
   return new ConsumeOrderlyService({
     ...serialOptions(member, setup, ORDERLY_STATUSES),
     values: member.deserializing,
+    batching: listeners,
     keyOf: ordering === 'key' ? listeners.keyOf : undefined,
     hasKeyFunctions: () => listeners.hasKeyFunctions,
     suspendMs: ([message]) => backoffOf(config.retry, message!, member.report) ?? config.suspendCurrentQueueTimeMillis,
-    // As in `ConsumeMessageOrderlyService.java#getMaxReconsumeTimes`.
-    maxReconsumeTimes: config.maxReconsumeTimes < 0 ? Infinity : config.maxReconsumeTimes
+    maxReconsumeTimes: localRetryLimit(config)
   })
+}
+
+/** For messages that are retried in this process, as in `ConsumeMessageOrderlyService.java#getMaxReconsumeTimes`. */
+function localRetryLimit({ maxReconsumeTimes }: PushConsumerConfig): number {
+  return maxReconsumeTimes < 0 ? Infinity : maxReconsumeTimes
 }
 
 /** A delay level that the listener chose takes precedence over `retry.backoff`. */
@@ -117,9 +125,9 @@ function localDelays(
   { report }: GroupMember,
   config: PushConsumerConfig
 ): (message: MessageExt, delayLevel: number) => number | undefined {
-  const { maxReconsumeTimes, retry, suspendCurrentQueueTimeMillis } = config
+  const { retry, suspendCurrentQueueTimeMillis } = config
   return (message, delayLevel) => {
-    if (delayLevel < 0 || (maxReconsumeTimes >= 0 && !hasAttempt(message, maxReconsumeTimes, 'next'))) return undefined
+    if (delayLevel < 0 || !hasAttempt(message, localRetryLimit(config), 'next')) return undefined
     if (delayLevel > 0) return defaultDelayMs(delayLevel)
     const growingMs = suspendCurrentQueueTimeMillis * 2 ** retriesUsed(message)
     return backoffOf(retry, message, report) ?? Math.min(growingMs, MAX_LOCAL_DELAY_MS)
@@ -128,7 +136,7 @@ function localDelays(
 
 function serviceOptions(
   member: GroupMember,
-  { listeners, ordering, batchMaxSize, config, hooks, gate }: CallSetup,
+  { listeners, ordering, config, hooks, gate }: CallSetup,
   statuses: ListenerStatuses
 ): ListenerServiceOptions<QueueContext> {
   const { instance, offsets, report } = member
@@ -141,7 +149,6 @@ function serviceOptions(
     listener: inOwnContext(observed(withRunningJobs(listeners.dispatch), statuses, consumer)),
     statusOf,
     concurrency: config.consumeThreadMax,
-    batchMaxSize,
     rateLimit: config.rateLimit,
     gate,
     watchGroup: stopped => watchEnabled(member, gate, stopped),

@@ -5,10 +5,14 @@ import type { Parser } from '../../message/schema.js'
 import { inOwnContext } from '../../own-context.js'
 import type { Schemas } from '../config/deserializer.js'
 import { SUB_ALL } from '../subscription/subscription.js'
+import { batchContextOf } from './batch-context.js'
+import type { BatchRules, Batching } from './batch-rules.js'
+import { listenerRules } from './batch-rules.js'
+import type { CallContext } from './call-signals.js'
 import type { AnyListener, TopicHandlers } from './handlers.js'
 import { DefinedTopics } from '../subscription/defined-topics.js'
 
-type BatchListener = (messages: readonly MessageExt[], context: unknown) => unknown
+type BatchListener = (messages: readonly MessageExt[], context: CallContext) => unknown
 
 /**
  * Returns the ordering key of a message, or undefined if it needs no order.
@@ -39,25 +43,29 @@ interface Registered {
   readonly listener: BatchListener
   readonly ordering: Ordering
   readonly keyOf?: KeyOf
-  readonly takesBatches: boolean
+  /** Undefined if each message gets a call of its own. */
+  readonly batch?: BatchRules | undefined
   readonly schema?: Deserializer<unknown> | undefined
   readonly onlyTags?: readonly string[] | undefined
 }
 
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
-export class Listeners implements Schemas {
+export class Listeners implements Schemas, Batching {
   /** The schemas of the topics that were subscribed with a definition. */
   readonly definitions = new DefinedTopics()
   #hasHandlerSchemas = false
   /** Whether the application has passed a function as `orderly`. */
   hasKeyFunctions = false
+  hasBatches = false
+  /** Among the handlers and the listener, how many messages a call takes at most. */
+  callSizes = { smallest: 1, largest: 1 }
   readonly #batchMaxSize: number
   /** By topic, and by tag or {@link SUB_ALL}. */
   readonly #handlers = new Map<string, ReadonlyMap<string, Registered>>()
   #fallback: Registered | undefined
   /** Set by {@link start}, in whose async context the application's key functions begin. */
   #callKeyFunction: ((keyOf: KeyOf, message: MessageExt) => unknown) | undefined
-  #started: { readonly ordering: Ordering; readonly batchMaxSize: number } | undefined
+  #started: { readonly ordering: Ordering } | undefined
 
   constructor(batchMaxSize: number) {
     this.#batchMaxSize = batchMaxSize
@@ -70,7 +78,10 @@ export class Listeners implements Schemas {
   /** @returns whether it replaced another listener */
   setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): boolean {
     const replaced = this.#fallback !== undefined
-    this.#fallback = register(listener, options, takesBatches)
+    this.#fallback = takesBatches
+      ? { ...register(listener, listener as BatchListener, options), batch: listenerRules(this.#batchMaxSize) }
+      : register(listener, callOf(listener, undefined), options)
+    this.#countSizes()
     this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     return replaced
   }
@@ -83,40 +94,37 @@ export class Listeners implements Schemas {
     const previous = this.#handlers.get(topic) ?? []
     if (handlers === undefined) {
       if (this.#started !== undefined && this.#fallback === undefined) throw noHandler(topic)
-      return this.#handlers.delete(topic)
+      const isDisplaced = this.#handlers.delete(topic)
+      this.#countSizes()
+      return isDisplaced
     }
     const byTag = new Map<string, Registered>()
-    for (const [tag, { handler, schema, onlyTags }] of handlers) {
-      byTag.set(tag, { ...register(handler, options, false), schema, onlyTags })
+    for (const [tag, { handler, schema, onlyTags, batch }] of handlers) {
+      byTag.set(tag, { ...register(handler, callOf(handler, batch), options), schema, onlyTags, batch })
     }
     const registered = [...byTag.values()]
-    if (this.#started !== undefined) {
-      if (registered[0]!.ordering !== this.#started.ordering) throw mixedOrdering()
-      if (this.#started.batchMaxSize > 1) {
-        throw new ConfigError(`the running consumer delivers batches; add the handler of topic ${topic} before start()`)
-      }
-    }
+    if (this.#started !== undefined && registered[0]!.ordering !== this.#started.ordering) throw mixedOrdering()
     this.#handlers.set(topic, byTag)
+    this.#countSizes()
     this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     this.#hasHandlerSchemas ||= registered.some(({ schema }) => schema !== undefined)
     return [...previous].some(([tag, { given }]) => byTag.get(tag)?.given !== given)
   }
 
   /**
-   * Fixes how the consumer calls them. A batch of retries may mix topics, so with handlers each call gets one message.
+   * Fixes how the consumer calls them.
    *
    * @throws ConfigError if a topic has no listener, or the listeners need different ordering
    */
-  start(topics: readonly string[]): { readonly ordering: Ordering; readonly batchMaxSize: number } {
-    const handlers = [...this.#handlers.values()].flatMap(byTag => [...byTag.values()])
-    const all = [...handlers, ...(this.#fallback === undefined ? [] : [this.#fallback])]
+  start(topics: readonly string[]): { readonly ordering: Ordering } {
+    const all = this.#all()
     if (all.length === 0) throw new ConfigError('the consumer has no message listener')
     const unhandled = topics.find(topic => !this.#handlers.has(topic) && this.#fallback === undefined)
     if (unhandled !== undefined) throw noHandler(unhandled)
     const { ordering } = all[0]!
     if (all.some(other => other.ordering !== ordering)) throw mixedOrdering()
     this.#callKeyFunction = inOwnContext((keyOf: KeyOf, message: MessageExt) => keyOf(message))
-    this.#started = { ordering, batchMaxSize: all.every(each => each.takesBatches) ? this.#batchMaxSize : 1 }
+    this.#started = { ordering }
     return this.#started
   }
 
@@ -143,6 +151,23 @@ export class Listeners implements Schemas {
     return this.#of(message)?.schema ?? this.definitions.schemaOf(message)
   }
 
+  rulesOf(message: MessageExt): BatchRules | undefined {
+    return this.#of(message)?.batch
+  }
+
+  #all(): Registered[] {
+    const handlers = [...this.#handlers.values()].flatMap(byTag => [...byTag.values()])
+    return this.#fallback === undefined ? handlers : [...handlers, this.#fallback]
+  }
+
+  #countSizes(): void {
+    const all = this.#all()
+    const sizes = all.map(({ batch }) => batch?.maxMessages ?? 1)
+    // It stays set, because a batch of a replaced handler may still be open.
+    this.hasBatches ||= all.some(({ batch }) => batch !== undefined)
+    if (all.length > 0) this.callSizes = { smallest: Math.min(...sizes), largest: Math.max(...sizes) }
+  }
+
   #of(message: MessageExt): Registered | undefined {
     const byTag = this.#handlers.size === 0 ? undefined : this.#handlers.get(message.topic)
     if (byTag === undefined) return this.#fallback
@@ -154,12 +179,17 @@ export class Listeners implements Schemas {
   }
 }
 
-function register(given: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): Registered {
+function callOf(handler: AnyListener, batch: BatchRules | undefined): BatchListener {
+  // The overloads of `PushConsumer` have checked the handler's parameters.
+  const call = handler as (first: unknown, context: unknown) => unknown
+  if (batch === undefined) return (messages, context) => call(messages[0], context)
+  // A copy, because the handler may sort or empty its array.
+  return (messages, context) => call([...messages], batchContextOf(context, messages))
+}
+
+function register(given: AnyListener, listener: BatchListener, options: OrderlyOptions<never> | undefined): Registered {
   if (typeof given !== 'function') throw new InvalidArgumentError('the message listener must be a function')
-  const listener: BatchListener = takesBatches
-    ? (given as BatchListener)
-    : (messages, context) => given(messages[0] as never, context as never)
-  const common = { given, listener, takesBatches }
+  const common = { given, listener }
   if (options === undefined) return { ...common, ordering: 'none' }
   const by = options?.orderly
   if (by === true) return { ...common, ordering: 'queue' }

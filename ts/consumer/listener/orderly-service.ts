@@ -92,6 +92,10 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     }
   }
 
+  protected override errorOf(status: string): Error | undefined {
+    return status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT ? statusError(status) : undefined
+  }
+
   /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT or ROLLBACK is a SUCCESS. */
   protected judge(
     serialQueue: SerialQueue,
@@ -102,9 +106,7 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
   ): void {
     const { processQueue } = serialQueue
     const { autoCommit } = context
-    if (status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT) {
-      void this.retry(serialQueue, messages, context, statusError(status))
-    } else if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
+    if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
       serialQueue.rollback()
       this.scheduleAfter(this.pauseOf(context, messages), serialQueue)
     } else {

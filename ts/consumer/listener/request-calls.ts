@@ -110,6 +110,10 @@ export class EventsAndRequests implements Arrivals {
     return this.#events.finishGaps(queue, timeoutMs)
   }
 
+  endWait(queue: HeldMessages): void {
+    this.#events.endWait(queue)
+  }
+
   readmit(): void {
     this.#events.readmit()
     this.#requests.readmit()

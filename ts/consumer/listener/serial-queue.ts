@@ -17,7 +17,9 @@ export class SerialQueue {
   pause: NodeJS.Timeout | undefined
   /** Replaces this serial queue, once it is free, after its queue's reader has restarted. */
   successor: SerialQueue | undefined
-  readonly #waiting = new WaitingMessages()
+  readonly messages = new WaitingMessages()
+  /** Since when it has had messages for the listener without a break, in `timers.now()`. */
+  sinceMs = 0
   /** Those that were delivered and are not committed. */
   #taken: MessageExt[] = []
 
@@ -29,7 +31,7 @@ export class SerialQueue {
 
   /** Whether there are messages for the listener. */
   get waits(): boolean {
-    return this.#waiting.length > 0
+    return this.messages.length > 0
   }
 
   /** Whether all messages are committed. */
@@ -37,18 +39,18 @@ export class SerialQueue {
     return !this.waits && this.#taken.length === 0
   }
 
-  add(list: MessageList, start: number, end = start + 1): void {
-    this.#waiting.add(list, start, end)
+  add(list: MessageList, start: number, end: number, nowMs: number): void {
+    if (!this.waits) this.sinceMs = nowMs
+    this.messages.add(list, start, end)
   }
 
   /** The next messages, at most `count`. */
   peek(count: number): MessageExt[] {
-    return this.#waiting.peek(count)
+    return this.messages.peek(count)
   }
 
-  /** Removes the next `count` messages, of which the listener gets the `delivered` ones. */
-  take(count: number, delivered: readonly MessageExt[]): void {
-    this.#waiting.skip(count)
+  /** The listener gets these messages, which have left {@link messages}. */
+  take(delivered: readonly MessageExt[]): void {
     for (const message of delivered) this.#taken.push(message)
   }
 
@@ -59,14 +61,22 @@ export class SerialQueue {
     return done
   }
 
+  /** Commits and returns those that were taken, except these. */
+  commitExcept(failed: readonly MessageExt[]): MessageExt[] {
+    const kept = new Set(failed)
+    const done = this.#taken.filter(message => !kept.has(message))
+    this.#taken = [...failed]
+    return done
+  }
+
   /** Requeues these messages of the last batch, and discards the rest of that batch. */
   again(messages: readonly MessageExt[], taken: number): void {
     this.#taken.length -= taken
-    this.#waiting.putBack(messages)
+    this.messages.putBack(messages)
   }
 
   /** Requeues all uncommitted messages. */
   rollback(): void {
-    this.#waiting.putBack(this.#taken.splice(0))
+    this.messages.putBack(this.#taken.splice(0))
   }
 }

@@ -3,12 +3,15 @@ import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageList } from '../../message/message-list.js'
+import { timers } from '../../timers.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { CallContext } from './call-signals.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 import type { Lane } from '../queues/rotation.js'
 import { Rotation } from '../queues/rotation.js'
+import type { Failures } from './failures.js'
+import { failuresOf } from './failures.js'
 import { SerialQueue } from './serial-queue.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
@@ -42,6 +45,7 @@ interface Unsorted {
  * later ones.
  */
 export abstract class SerialService<Context extends CallContext> extends ListenerService<SerialQueue, Context> {
+  protected readonly keepsOrder = true
   readonly #options: SerialServiceOptions<Context>
   /** The non-empty serial queues, by {@link SerialQueue.id}. */
   readonly #serialQueues = new Map<string, SerialQueue>()
@@ -59,7 +63,9 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   protected abstract serialQueueIdOf(message: MessageExt, queue: HeldMessages): string | undefined
   /** The serial queue of all messages of a queue, if there is only one. They need not be read for it then. */
   protected onlySerialQueueIdOf?(queue: HeldMessages): string | undefined
-  /** Acts on the result of a call that has not thrown. */
+  /** The error of a status that fails a whole call. */
+  protected errorOf?(status: string): Error | undefined
+  /** Acts on any other status. */
   protected abstract judge(
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
@@ -86,8 +92,8 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     const onlyId = this.onlySerialQueueIdOf?.(queue)
     if (onlyId !== undefined) {
       const serialQueue = this.#serialQueueOf(queue, this.waiting.laneOf(queue.messageQueue), onlyId)
-      serialQueue.add(messages, 0, messages.length)
-      if (!serialQueue.busy) this.schedule(serialQueue)
+      serialQueue.add(messages, 0, messages.length, timers.now())
+      this.#grew(serialQueue)
       return this.work()
     }
     this.#unsorted.push({ messages, queue, lane: this.#unsorted.laneOf(queue.messageQueue), position: 0 })
@@ -107,6 +113,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     const { values } = this.#options
     // A key function is the application's code. It may be as slow as a listener, and may need the value.
     const hasKeyFunctions = this.#options.hasKeyFunctions?.() === true
+    const nowMs = timers.now()
     while (unsorted.position < messages.length && !this.stopped && !queue.dropped) {
       const index = unsorted.position
       const one = messages.slice(index, index + 1)
@@ -115,11 +122,16 @@ export abstract class SerialService<Context extends CallContext> extends Listene
       if (hasKeyFunctions && values?.withoutUnreadable(one, queue).length === 0) continue
       const serialQueue = this.#serialQueueOf(queue, lane, this.serialQueueIdOf(one[0]!, queue))
       // The listener gets the object that the application has seen. Any other need not wait.
-      if (hasKeyFunctions) serialQueue.add(one, 0)
-      else serialQueue.add(messages, index)
-      if (!serialQueue.busy) this.schedule(serialQueue)
+      if (hasKeyFunctions) serialQueue.add(one, 0, 1, nowMs)
+      else serialQueue.add(messages, index, index + 1, nowMs)
+      this.#grew(serialQueue)
     }
     return true
+  }
+
+  #grew(serialQueue: SerialQueue): void {
+    if (serialQueue.busy) this.batcher.grew(serialQueue)
+    else this.schedule(serialQueue)
   }
 
   protected assign(worker: ListenerWorker<SerialQueue, Context>): boolean {
@@ -131,7 +143,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
       else this.heldBack.push(serialQueue)
       return false
     }
-    const next = this.due(serialQueue.peek(this.batchSize), processQueue)
+    const next = this.due(serialQueue.peek(1), processQueue)
     if (next.length === 0) {
       this.#end(this.waiting.shift())
       return false
@@ -139,9 +151,16 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     const batch = this.readable(next, serialQueue)
     if (batch === undefined) return false
     this.waiting.serve(true)
-    serialQueue.take(next.length, batch)
-    if (batch.length === 0) this.schedule(serialQueue)
+    serialQueue.messages.skip(next.length)
+    this.handedOut(serialQueue, batch)
     return this.begin(worker, serialQueue, batch)
+  }
+
+  /** It waits again when its call has ended. */
+  protected handedOut(serialQueue: SerialQueue, messages: readonly MessageExt[]): boolean {
+    serialQueue.take(messages)
+    if (messages.length === 0) this.schedule(serialQueue)
+    return false
   }
 
   override finishGaps(queue: ProcessQueue, timeoutMs: number): Promise<void> | undefined {
@@ -163,17 +182,36 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   }
 
   /** The worker asks for its next messages when this returns. */
-  ended(
-    { source, messages, endedMs }: ListenerWorker<SerialQueue, Context>,
+  ended(worker: ListenerWorker<SerialQueue, Context>, context: Context, result: string | Error): void {
+    const { batch, endedMs } = worker
+    const own = this.ownFailures(worker, context)
+    const outcome = typeof result === 'string' ? (this.errorOf?.(result) ?? result) : result
+    const failures = typeof outcome === 'string' ? own : failuresOf(worker.messages, outcome, own)
+    const status = typeof outcome === 'string' ? outcome : undefined
+    if (batch === undefined) this.#settle(worker.source!, worker.messages, context, status, failures, endedMs)
+    else for (const { source, messages } of batch) this.#settle(source, messages, context, status, failures, endedMs)
+    this.settled(worker)
+  }
+
+  /** @param status undefined if the whole call has failed */
+  #settle(
+    serialQueue: SerialQueue,
+    messages: readonly MessageExt[],
     context: Context,
-    result: string | Error
+    status: string | undefined,
+    failures: Failures | undefined,
+    endedMs: number
   ): void {
-    const serialQueue = source!
+    const { processQueue } = serialQueue
     // If the offset was released, these messages are redelivered to the queue's next owner.
-    if (serialQueue.processQueue.offsetReleased) this.#end(serialQueue)
-    else if (typeof result === 'string') this.judge(serialQueue, messages, context, result, endedMs)
-    else void this.retry(serialQueue, messages, context, result)
-    this.inFlight.ended(serialQueue.processQueue)
+    if (processQueue.offsetReleased) return this.#end(serialQueue)
+    const failed = failures && messages.filter(message => failures.has(message))
+    if (failed === undefined || failed.length === 0) return this.judge(serialQueue, messages, context, status!, endedMs)
+    if (failed.length < messages.length) {
+      processQueue.stats.consumed += messages.length - failed.length
+      this.finish(processQueue, serialQueue.commitExcept(failed), endedMs)
+    }
+    void this.retry(serialQueue, failed, context, failures!)
   }
 
   /** The call is only reported. It keeps its serial queue, or the order would break. */
@@ -195,19 +233,27 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
     context: Context,
-    error: Error
+    failures: Failures
   ): Promise<void> {
     const { processQueue } = serialQueue
-    const isFinal = isNonRetryable(error)
+    const isFinal = (message: MessageExt): boolean => isNonRetryable(failures.get(message)!.error)
     // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
-    if (this.stopped && !isFinal) return endGapsAt(messages, processQueue)
+    if (this.stopped && !messages.some(isFinal)) return endGapsAt(messages, processQueue)
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
     let pauseMs: number | undefined
     processQueue.stats.failed += messages.length
     this.inFlight.began(processQueue)
     for (const message of messages) {
+      const { error, isShared } = failures.get(message)!
+      const isLast =
+        isFinal(message) || this.isDoomed(message) || !hasAttempt(message, await this.retryLimit(message), 'next')
+      // Only a failure of its own makes a message a dead letter.
+      if (isLast && isShared) {
+        this.batcher.isolate(message)
+        again.push(message)
+        continue
+      }
       const failure = this.#options.failureOf?.(message, error)
-      const isLast = isFinal || this.isDoomed(message) || !hasAttempt(message, await this.retryLimit(message), 'next')
       if (isLast && (await this.#tryDeadLetter(message, processQueue, failure, error))) {
         dead.push(message)
       } else {
@@ -253,6 +299,8 @@ export abstract class SerialService<Context extends CallContext> extends Listene
 
   protected resume(serialQueue: SerialQueue): void {
     serialQueue.pause = undefined
+    // The other parts of its batch come back now too.
+    serialQueue.sinceMs = timers.now()
     this.schedule(serialQueue)
     this.work()
   }

@@ -11,8 +11,8 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
-import type { AnyTopic, NameOr } from '../../message/typed-topic.js'
-import { nameOf } from '../../message/typed-topic.js'
+import type { AnyTopic, GivenTopic, NameOr, TopicMessage } from '../../message/typed-topic.js'
+import { isDefinition, nameOf } from '../../message/typed-topic.js'
 import { isDate, isMap } from '../../realm.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import { CATCH_UP_BATCH_SIZE, withPushDefaults } from '../config/options.js'
@@ -34,6 +34,13 @@ import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
 import type { FilterOf } from '../subscription/defined-topics.js'
 import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
+
+/**
+ * A message that `poll()` returns.
+ *
+ * @group Supporting types, not for direct use
+ */
+export type Polled<Topic extends AnyTopic, Value> = GivenTopic<Topic, Received<Value>, TopicMessage<Topic>>
 
 /**
  * A member of a consumer group that delivers messages on demand: to a loop, a stream or `poll()`
@@ -150,20 +157,41 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * Acknowledges the previous batch and returns the next: up to `pullBatchSize` messages of one queue.
    *
    * @param timeoutMs how long to wait if there are none. @default the option `pollTimeoutMillis`
+   * @param options `topic` gives the messages their types. It has to be the definition of the consumer's only topic
    * @returns an empty array if none arrive in time, or if the consumer shuts down
    * @throws ClientStateError if the consumer is not running
    * @throws InvalidArgumentError, AbortedError
    */
-  async poll(
+  async poll<Topic extends AnyTopic = AnyTopic>(
     timeoutMs = this.#config.pollTimeoutMillis,
-    options: { signal?: AbortSignal } = {}
-  ): Promise<Received<Value>[]> {
+    options: { signal?: AbortSignal; topic?: Topic } = {}
+  ): Promise<Polled<Topic, Value>[]> {
     const stream = this.#runningStream()
     if (!(timeoutMs >= 0))
       throw new InvalidArgumentError(`the timeout must be 0 or more milliseconds, not ${quoted(timeoutMs)}`)
     const waitMs = Math.min(timeoutMs, MAX_TIMER_MS)
+    if (options.topic !== undefined) this.#checkOnlyTopic(options.topic)
+    this.#definitions.restrictTo(options.topic?.name)
+    const messages = await stream.poll(this.#config.pullBatchSize, waitMs, checkedSignal(options.signal))
     // The stream has given the messages their values.
-    return (await stream.poll(this.#config.pullBatchSize, waitMs, checkedSignal(options.signal))) as Received<Value>[]
+    return messages as Polled<Topic, Value>[]
+  }
+
+  #checkOnlyTopic(topic: AnyTopic): void {
+    if (!isDefinition(topic) || !this.#definitions.has(topic)) {
+      throw new InvalidArgumentError(
+        `the topic of poll() must be a definition that was passed to subscribe(), not ${quoted(nameOf(topic))}`
+      )
+    }
+    const { namespace } = this.#config
+    const { retryTopic, subscriptions } = this.#membership.running()
+    const own = wrapNamespace(namespace, topic.name)
+    const other = subscriptions.current.keys().find(name => name !== own && name !== retryTopic)
+    if (other === undefined) return
+    throw new InvalidArgumentError(
+      `poll() cannot return only topic ${topic.name}, because this consumer also reads topic ` +
+        `${withoutNamespace(namespace, other)}; leave the option out, and narrow each message with matches()`
+    )
   }
 
   /**

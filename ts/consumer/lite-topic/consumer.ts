@@ -219,7 +219,6 @@ export class LiteTopicConsumer<
     const setup = {
       listeners: { dispatch },
       ordering: 'key',
-      batchMaxSize: 1,
       config: withPushDefaults(config),
       hooks,
       gate: this.#gate

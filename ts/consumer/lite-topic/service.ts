@@ -3,6 +3,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import { timeoutOf } from '../listener/call-signals.js'
 import { queueOf } from '../listener/consume-directly.js'
+import { failuresOf } from '../listener/failures.js'
 import type { CallSetup } from '../listener/kinds.js'
 import { serialOptions } from '../listener/kinds.js'
 import { SerialService } from '../listener/serial-service.js'
@@ -152,7 +153,7 @@ export class LiteService extends SerialService<Context> implements Arrivals {
       serialQueue.rollback()
       this.scheduleAfter(suspendMs, serialQueue)
     } else if (error !== undefined) {
-      void this.retry(serialQueue, messages, context, error)
+      void this.retry(serialQueue, messages, context, failuresOf(messages, error))
     } else {
       serialQueue.processQueue.stats.consumed++
       this.finish(serialQueue.processQueue, serialQueue.commit())

@@ -120,7 +120,9 @@ export class CrashGuard {
 
   async #start(message: MessageExt, queue: ProcessQueue, count: number): Promise<void> {
     await this.#expect(queue, count)
-    if (this.#isWanted(queue)) this.#member.arrivals.take([message], queue)
+    if (!this.#isWanted(queue)) return
+    this.#member.arrivals.endWait?.(queue)
+    this.#member.arrivals.take([message], queue)
   }
 
   /** Tells the broker the count that is true if this process dies before the queue's oldest message is finished. */

@@ -18,7 +18,7 @@ export function isSuspended({ suspended, arrivals }: GroupMember): boolean {
 /** Whether calls that do not end block a queue: one with its messages, or those of all workers. */
 export function hasSlowCall({ calls, concurrency }: ListenerState, { key }: MessageQueue): boolean {
   const slow = calls.filter(({ runningMs }) => runningMs >= IDLE_MS)
-  return slow.length === concurrency || slow.some(({ messageQueue }) => messageQueue.key === key)
+  return slow.length === concurrency || slow.some(({ queues }) => queues.some(mq => mq.key === key))
 }
 
 /** The same with POP, where one slow call holds up nothing while others come and go. */

@@ -47,6 +47,7 @@ export async function othersSucceed(
     // A witness may kill the process too. The next owner must not choose the same one every time.
     const witness = candidates[randomInt(candidates.length)]!
     tries.push(queue.stats.failed)
+    arrivals.endWait?.(queue)
     arrivals.take(waiting.splice(waiting.indexOf(witness), 1), queue)
   }
 
@@ -55,9 +56,7 @@ export async function othersSucceed(
     if (arrivals.paused === true || hasLoneRuns()) beginByMs = timers.now() + beginMs
     const overMs = timers.now() - beginByMs
     const { calls } = arrivals.listenerState!()!
-    return (
-      overMs < 0 || calls.some(({ messageQueue, runningMs }) => topics.has(messageQueue.topic) && runningMs > overMs)
-    )
+    return overMs < 0 || calls.some(({ queues, runningMs }) => topics.has(queues[0]!.topic) && runningMs > overMs)
   }
 
   const awaitsWitness = (): boolean => tries.at(-1) === queue.stats.failed

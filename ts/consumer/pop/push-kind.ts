@@ -14,38 +14,49 @@ export const ownFilterOf = new WeakMap<object, OwnFilter>()
 
 /** A push consumer in POP mode. It requests only as many messages as it has idle workers. */
 export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined): ConsumerKind {
-  const { config, ordering, batchMaxSize } = setup
+  const { config, ordering, listeners } = setup
   if (ordering !== 'none') {
     throw new ConfigError("an orderly listener needs consumeMode 'PULL'; POP mode does not preserve order")
   }
   // Failed messages stay here while brokers refuse their retries.
-  const maxHeld = config.consumeThreadMax * batchMaxSize + config.pullThresholdForQueue
-  const reading = { ...config, schemas: setup.listeners }
+  const maxHeld = (): number => config.consumeThreadMax * listeners.callSizes.largest + config.pullThresholdForQueue
+  const reading = { ...config, schemas: listeners }
   let services: ConsumeConcurrentlyService[]
   let arrivals: ConsumeConcurrentlyService | EventsAndRequests
   let receiver: Receiver
+  let isRunning: () => boolean
   const sink: PopSink = {
     renews: true,
     ownFilter,
-    workers: { batchSize: batchMaxSize, loadOf: topic => services[0]!.loadOf(topic) },
+    workers: {
+      get batchSize() {
+        return listeners.callSizes.smallest
+      },
+      loadOf: topic => services[0]!.loadOf(topic)
+    },
     demand: () => ({
-      // The next message may be for any of the services.
-      count: Math.min(...services.map(({ capacity }) => capacity), maxHeld - receiver.leases.heldCount),
+      // The next message may be for any of the services, and for any handler.
+      count: Math.min(
+        ...services.map(service => service.capacityFor(listeners.callSizes.smallest)),
+        maxHeld() - receiver.leases.heldCount
+      ),
       invisibleTimeMs: config.invisibleTimeMs,
       waitMs: Infinity
     }),
     take: (messages, queue) => arrivals.take(messages, queue),
-    withdraw: isStale => services.flatMap(service => service.withdraw(isStale))
+    withdraw: isStale => services.flatMap(service => service.withdraw(isStale, isRunning()))
   }
   return {
     consumeType: 'CONSUME_POP',
     orderly: false,
     reading,
     createArrivals(member) {
+      isRunning = () => member.isRunning
       const options: ConsumeServiceOptions = {
         ...concurrentOptions(member, setup),
         brokerChoosesQueues: true,
         sendMessageBack: (message, delayLevel, error) => receiver.retries.sendBack(message, { delayLevel, error }),
+        isLastAttempt: message => receiver.retries.isLastAttempt(message),
         onCapacity: () => receiver.wake()
       }
       const events = new ConsumeConcurrentlyService(options)

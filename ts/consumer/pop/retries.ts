@@ -3,7 +3,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { failureOf } from '../config/record-failure.js'
 import type { RetryOptions } from '../config/retry.js'
 import { backoffOf } from '../config/retry.js'
-import { retriesUsed } from '../config/attempts.js'
+import { hasAttempt, retriesUsed } from '../config/attempts.js'
 import { FIRST_DELAY_LEVEL } from '../member/send-back.js'
 import { defaultDelayMs } from '../listener/delay-levels.js'
 import type { FailedDelivery } from './failures.js'
@@ -29,6 +29,15 @@ export class PopRetries {
     this.#transport = transport
     this.#leases = leases
     this.#options = options
+  }
+
+  /** Whether a held message has no attempt left after its current one. */
+  async isLastAttempt(message: MessageExt): Promise<boolean> {
+    const checkpoint = this.#leases.checkpointOf(message)
+    if (checkpoint === undefined) return false
+    // Without the limit, the request for its retry fails too, and reports why.
+    const limit = await this.#transport.retryLimit(checkpoint).catch(() => Infinity)
+    return !hasAttempt(message, limit, 'next')
   }
 
   /** Settles a failed message: it is retried later, or becomes a dead letter. */

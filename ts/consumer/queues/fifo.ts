@@ -18,6 +18,11 @@ export class Fifo<T> {
     this.#items.push(item)
   }
 
+  unshift(item: T): void {
+    if (this.#start === 0) this.#items.unshift(item)
+    else this.#items[--this.#start] = item
+  }
+
   /** Removes the first item. It must have one. */
   shift(): T {
     const item = this.#items[this.#start]!

@@ -172,9 +172,11 @@ export class PullTask implements QueueReader {
     this.processQueue.lastPullTimestamp = nowMs
     this.processQueue.stats.sample(nowMs)
     const blocked = this.#isBlocked()
-    const { memoryLimit } = this.#context
+    const { memoryLimit, arrivals } = this.#context
     if (blocked && memoryLimit.isReached) memoryLimit.wait(this)
     else memoryLimit.stopWaiting(this)
+    if (blocked && !this.processQueue.isBusy && this.processQueue.messageCount > 0)
+      arrivals.endWait?.(this.processQueue)
     const wantsProbe = (this.continuity.needsProbe(blocked) && this.#hasPast) || blocked
     if (blocked && !this.continuity.isProbeDue) {
       this.#pullLater(this.#context.isSuspended() ? SUSPENDED_MS : FLOW_CONTROL_MS)

@@ -15,9 +15,14 @@ class Ring<Member extends { next: Member }> {
 
   /** The member gets its turn after all others. */
   add(member: Member): void {
-    member.next = this.#last?.next ?? member
-    if (this.#last !== undefined) this.#last.next = member
+    this.addFirst(member)
     this.#last = member
+  }
+
+  addFirst(member: Member): void {
+    member.next = this.#last?.next ?? member
+    this.#last ??= member
+    this.#last.next = member
     this.size++
   }
 
@@ -142,7 +147,43 @@ export class Rotation<Item extends { readonly lane: Lane }> {
 
   /** Puts items in front of the others of their queues. */
   putBack(items: readonly Item[]): void {
-    for (const item of [...items, ...this.clear()]) this.push(item)
+    if (items.length > 0) this.endTurn()
+    for (const item of items.toReversed()) {
+      const { lane } = item
+      if (lane.topic.waiting.size === 0) {
+        this.#waiting.addFirst(lane.topic)
+        this.#runningElsewhere -= lane.topic.running
+        this.#isChosen = false
+      }
+      if (lane.items.length === 0) lane.topic.waiting.addFirst(lane)
+      lane.items.unshift(item)
+      this.#length++
+    }
+  }
+
+  /** Whether {@link first} has given this topic the turn, and it still has items. */
+  hasTurn(topic: Load): boolean {
+    return this.#isChosen && this.#waiting.first === topic
+  }
+
+  /** Removes the first item. Its topic keeps the turn until {@link passTurn}, or until it is empty. */
+  takeInTurn(): void {
+    const { waiting: lanes } = this.#waiting.first!
+    const { items } = lanes.first!
+    if (lanes.size === 1 && items.length === 1) return this.serve(true)
+    this.#isServing = false
+    items.shift()
+    this.#length--
+    if (items.length === 0) lanes.endTurn(false)
+  }
+
+  /** Lets the other queues and topics go before this one, as far as it is still first. */
+  passTurn(lane: Lane): void {
+    const { topic } = lane
+    if (topic.waiting.first === lane) topic.waiting.endTurn(true)
+    if (this.#waiting.first === topic) this.#waiting.endTurn(true)
+    this.#isServing = false
+    this.#isChosen = false
   }
 
   /**

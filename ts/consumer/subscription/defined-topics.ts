@@ -66,6 +66,9 @@ const NO_VALUE: Deserializer<undefined> = { deserialize: () => undefined }
 /** The definitions that a consumer has subscribed with. They stay after `unsubscribe()`, for late retries. */
 export class DefinedTopics implements Schemas {
   hasSchemas = false
+  readonly #definitions = new Map<string, AnyTopic>()
+  /** See {@link restrictTo}. */
+  #only: { readonly name: string; readonly others: Refusal } | undefined
   readonly #topics = new Map<string, (message: MessageExt) => Parser>()
 
   /**
@@ -74,7 +77,11 @@ export class DefinedTopics implements Schemas {
    *   unreadable
    */
   set(topic: string | AnyTopic, namespace: string | undefined, takesUnknownTags = false): void {
-    if (!isDefinition(topic)) return void this.#topics.delete(withoutNamespace(namespace, topic))
+    if (!isDefinition(topic)) {
+      this.#definitions.delete(withoutNamespace(namespace, topic))
+      return void this.#topics.delete(withoutNamespace(namespace, topic))
+    }
+    this.#definitions.set(topic.name, topic)
     this.hasSchemas = true
     const schemas = topic['~schemas']
     const other = takesUnknownTags ? NO_VALUE : new Refusal(({ tags }) => unknownTag(topic, tags))
@@ -82,7 +89,22 @@ export class DefinedTopics implements Schemas {
     this.#topics.set(topic.name, message => schemas.of(schemas.tags === undefined ? undefined : message.tags) ?? other)
   }
 
+  /** Whether its topic was last subscribed with this definition. */
+  has(topic: AnyTopic): boolean {
+    return this.#definitions.get(topic.name) === topic
+  }
+
+  /** Makes the messages of all other topics unreadable. The group may have retries of topics that it read earlier. */
+  restrictTo(name: string | undefined): void {
+    if (name === this.#only?.name) return
+    const others = new Refusal(
+      ({ topic }) => `poll() has asked for topic ${name}, and this is a retry of topic ${topic}`
+    )
+    this.#only = name === undefined ? undefined : { name, others }
+  }
+
   schemaOf(message: MessageExt): Parser | undefined {
+    if (this.#only !== undefined && message.topic !== this.#only.name) return this.#only.others
     return this.#topics.get(message.topic)?.(message)
   }
 }

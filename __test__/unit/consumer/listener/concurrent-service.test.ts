@@ -12,7 +12,8 @@ import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { settle } from '../../../support/fakes/fake-remoting.js'
-import { range, recordsAt } from '../../../support/fakes/records.js'
+import { firstDeliveryAt, range, recordsAt } from '../../../support/fakes/records.js'
+import { batchesOf } from '../../helpers/batching.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 
 withEndlessSlices()
@@ -37,7 +38,7 @@ function setUp(options: Partial<ConsumeServiceOptions>): Fixture {
     listener: () => undefined,
     statusOf: statusReader(CONCURRENT_STATUSES, false, () => undefined),
     concurrency: 20,
-    batchMaxSize: 1,
+    isLastAttempt: async () => false,
     timeoutMs: 900_000,
     maxSpan: 2_000,
     sendMessageBack: async () => undefined,
@@ -46,7 +47,9 @@ function setUp(options: Partial<ConsumeServiceOptions>): Fixture {
     ...options
   })
   const submit = (offsets: number[]): MessageExt[] => {
-    const messages = viewRecords(recordsAt(offsets), FROM)
+    // A message that has failed twice would come alone.
+    const records = options.batching ? Buffer.concat(offsets.map(firstDeliveryAt)) : recordsAt(offsets)
+    const messages = viewRecords(records, FROM)
     queue.put(messages)
     service.take(messages, queue)
     return messages
@@ -130,7 +133,10 @@ describe('the listener', () => {
 
   it('gets at most consumeMessageBatchMaxSize messages a call, in order', () => {
     const calls: number[][] = []
-    const { submit, commits } = setUp({ batchMaxSize: 3, listener: messages => void calls.push(offsetsOf(messages)) })
+    const { submit, commits } = setUp({
+      batching: batchesOf(3),
+      listener: messages => void calls.push(offsetsOf(messages))
+    })
     submit(range(0, 7))
     assert.deepEqual(calls, [[0, 1, 2], [3, 4, 5], [6]])
     assert.deepEqual(commits, [3, 6, 7])
@@ -234,7 +240,7 @@ describe('the listener', () => {
       const back: [number, number][] = []
       const errors: string[] = []
       const { submit } = setUp({
-        batchMaxSize: 2,
+        batching: batchesOf(2),
         listener: (_messages, context) => void Object.assign(context, { [field]: value }),
         sendMessageBack: async (message, level) => void back.push([message.queueOffsetNumber, level]),
         report: error => errors.push(error.message)
@@ -252,7 +258,7 @@ describe('the listener', () => {
   it('that sets ackIndex is done with the messages up to it', async () => {
     const back: number[] = []
     const { submit, commits } = setUp({
-      batchMaxSize: 4,
+      batching: batchesOf(4),
       listener: (_messages, context) => {
         context.ackIndex = 1
       },
@@ -363,7 +369,7 @@ describe('a call of the listener that does not end', () => {
     const errors: Error[] = []
     const { submit, commits, queue } = setUp({
       concurrency: 1,
-      batchMaxSize: 2,
+      batching: batchesOf(2),
       timeoutMs: TIMEOUT_MS,
       listener: messages => {
         seen.push(...offsetsOf(messages))

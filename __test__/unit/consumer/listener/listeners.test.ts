@@ -24,8 +24,8 @@ describe('handlers of subscriptions', () => {
       parseHandler('A', (message: MessageExt) => `handler of ${message.topic}`),
       { orderly: () => 7 }
     )
-    assert.deepEqual(listeners.start(['A', 'B']), { ordering: 'key', batchMaxSize: 1 })
-    const results = ['A', 'B'].map(topic => [listeners.dispatch([of(topic)], {}), listeners.keyOf(of(topic))])
+    assert.deepEqual(listeners.start(['A', 'B']), { ordering: 'key' })
+    const results = ['A', 'B'].map(topic => [listeners.dispatch([of(topic)], {} as never), listeners.keyOf(of(topic))])
     assert.deepEqual(results.flat(), ['handler of A', 7, 'listener', 'any'])
   })
 
@@ -34,7 +34,7 @@ describe('handlers of subscriptions', () => {
     listeners.setHandlers('A', parseHandler('A', nothing), undefined)
     assert.throws(() => listeners.start(['A', 'B']), /topic B has no handler/)
     listeners.start(['A'])
-    assert.throws(() => listeners.dispatch([of('B')], {}), /topic B has no handler/)
+    assert.throws(() => listeners.dispatch([of('B')], {} as never), /topic B has no handler/)
     assert.throws(() => listeners.setHandlers('B', undefined, undefined), /topic B has no handler/)
     assert.throws(
       () => listeners.setHandlers('B', parseHandler('B', nothing), { orderly: true }),
@@ -50,7 +50,7 @@ const set = (listeners: Listeners, given: Record<string, unknown>) =>
 describe('handlers by tag', () => {
   it('leave other tags to that of *, then to the listener, and otherwise fail them', () => {
     const listeners = new Listeners(1)
-    const results = () => ['email', 'other', undefined].map(tags => listeners.dispatch([tagged(tags)], {}))
+    const results = () => ['email', 'other', undefined].map(tags => listeners.dispatch([tagged(tags)], {} as never))
     set(listeners, { email: () => 'email' })
     assert.throws(results, /topic Jobs has no handler for the tag other/)
     listeners.setListener(() => 'listener', undefined, false)
@@ -118,7 +118,7 @@ describe('a second subscribe() to a topic', () => {
         parseHandler('Jobs', () => name),
         undefined
       )
-    assert.equal(listeners.dispatch([of('Jobs')], {}), 'second')
+    assert.equal(listeners.dispatch([of('Jobs')], {} as never), 'second')
   })
 })
 

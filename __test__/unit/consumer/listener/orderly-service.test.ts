@@ -13,6 +13,7 @@ import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { settle } from '../../../support/fakes/fake-remoting.js'
 import { firstDeliveryAt, range, recordsAt } from '../../../support/fakes/records.js'
+import { batchesOf } from '../../helpers/batching.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 
 withEndlessSlices()
@@ -53,7 +54,6 @@ class Fixture {
       maxSpan: Infinity,
       concurrency: 20,
       timeoutMs: 900_000,
-      batchMaxSize: 1,
       suspendMs: () => 1_000,
       maxReconsumeTimes: Infinity,
       sendToDeadLetters: async message => void this.dead.push(message.queueOffsetNumber),
@@ -99,8 +99,8 @@ describe('an orderly listener', () => {
   })
 
   it('gets a batch, and never more calls than consumeThreadMax', async t => {
-    const fixture = new Fixture(t, { batchMaxSize: 3, concurrency: 1 })
-    fixture.take(fixture.queue(0), range(0, 5))
+    const fixture = new Fixture(t, { batching: batchesOf(3), concurrency: 1 })
+    fixture.take(fixture.queue(0), range(0, 5), Buffer.concat(range(0, 5).map(firstDeliveryAt)))
     fixture.take(fixture.queue(1), [9])
     assert.deepEqual(fixture.offsets, [[0, 1, 2]])
     await fixture.calls[0]!.end()

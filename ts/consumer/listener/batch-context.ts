@@ -1,0 +1,104 @@
+import Long from 'long'
+import { ClientStateError, InvalidArgumentError, NotSupportedError, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { StoredOffset } from '../config/offset-storage.js'
+import type { HeldMessages } from '../queues/arrivals.js'
+import type { CallContext } from './call-signals.js'
+import type { Failure, Failures } from './failures.js'
+import type { Part, Source } from './worker.js'
+
+/** The context of one call of a batch handler. */
+export interface BatchContext {
+  /**
+   * Fires when the shutdown starts, or halfway through its limit for a call that starts during the shutdown. Pass it
+   * to operations that should be cancelled then.
+   */
+  readonly signal: AbortSignal
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. */
+  readonly timeoutSignal: AbortSignal
+  /**
+   * Fails one message, which is retried later. With a `NonRetryableError` it becomes a dead letter at once. The other
+   * messages are acknowledged when the handler returns.
+   *
+   * @throws InvalidArgumentError if the message is not one of this batch
+   * @throws ClientStateError if the call has ended
+   */
+  readonly fail: (message: MessageExt, error?: unknown) => void
+  /**
+   * For each queue of the batch, the offset that the group reaches if the handler returns now. It does not pass a
+   * failed message, or one that another call has not finished. Store it with your rows, and return it from the option
+   * `offsetStore`.
+   *
+   * @throws NotSupportedError in POP mode, which has no offsets
+   */
+  readonly offsets: () => StoredOffset[]
+}
+
+/** What a service and a batch handler share during one call. */
+class BatchCall {
+  failures: Map<MessageExt, Failure> | undefined
+  hasEnded = false
+
+  /** @param parts none if an administrator has sent the message */
+  constructor(readonly parts: readonly Part<Source>[]) {}
+
+  offsets(): StoredOffset[] {
+    const finished = new Map<HeldMessages, Set<number>>()
+    for (const { source, messages } of this.parts) {
+      const offsets = finished.getOrInsertComputed(source.processQueue, () => new Set())
+      for (const message of messages) if (this.failures?.has(message) !== true) offsets.add(message.queueOffsetNumber)
+    }
+    return Array.from(finished, ([queue, offsets]) => {
+      if (queue.offsetWithout === undefined) throw noOffsets(queue)
+      return { messageQueue: queue.userQueue, offset: Long.fromNumber(queue.offsetWithout(offsets)) }
+    })
+  }
+}
+
+/** By the context that the service has made for the call. */
+const calls = new WeakMap<CallContext, BatchCall>()
+
+export function beginBatch(call: CallContext, parts: readonly Part<Source>[]): void {
+  calls.set(call, new BatchCall(parts))
+}
+
+/** Returns the messages that the handler has failed, if any. */
+export function endBatch(call: CallContext): Failures | undefined {
+  const batch = calls.get(call)
+  if (batch !== undefined) batch.hasEnded = true
+  return batch?.failures
+}
+
+export function hasFailedSome(call: CallContext): boolean {
+  return calls.get(call)?.failures !== undefined
+}
+
+/** Its methods need no `this`, so that a handler can destructure them. */
+export function batchContextOf(call: CallContext, messages: readonly MessageExt[]): BatchContext {
+  const batch = calls.getOrInsertComputed(call, () => new BatchCall([]))
+  let members: ReadonlySet<MessageExt> | undefined
+  return {
+    signal: call.signal,
+    get timeoutSignal() {
+      return call.timeoutSignal
+    },
+    fail(message, error = new Error('the batch handler has failed the message')) {
+      members ??= new Set(messages)
+      if (!members.has(message)) {
+        throw new InvalidArgumentError('fail() takes one message of this batch; pass the object itself, not a copy')
+      }
+      if (batch.hasEnded) {
+        throw new ClientStateError(`fail() came after the handler of ${message.toString()} had ended; await that work`)
+      }
+      batch.failures ??= new Map()
+      batch.failures.set(message, { error: toError(error), isShared: false })
+    },
+    offsets: () => batch.offsets()
+  }
+}
+
+function noOffsets({ userQueue }: HeldMessages): Error {
+  return new NotSupportedError(
+    `a batch of topic ${userQueue.topic} has no offsets in POP mode; use consumeMode 'PULL', or a unique key in your table`
+  )
+}
