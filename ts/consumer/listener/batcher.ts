@@ -109,8 +109,8 @@ export class Batcher<From extends Source> {
   }
 
   /**
-   * Removes the messages of a batch from their sources, and returns true. If some are unreadable, it removes only those,
-   * and the next batch fills their room.
+   * Removes the messages of a batch from their sources, and returns true. If some are unreadable, it removes only
+   * those, and the next batch fills their room.
    */
   takeOut(parts: readonly Part<From>[], values: ValueReader | undefined): boolean {
     if (parts.some(({ source }) => source.processQueue.dropped)) return this.giveBack(parts)
