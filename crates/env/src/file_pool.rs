@@ -6,6 +6,7 @@
 
 use std::collections::{HashSet, VecDeque};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -146,6 +147,10 @@ impl File for PooledFile {
     /// A file that cannot be opened is left to the read.
     fn is_cached(&self, offset: u64) -> bool {
         self.file().map_or(true, |file| file.is_cached(offset))
+    }
+
+    fn is_known_cached(&self, range: Range<u64>) -> bool {
+        self.file().is_ok_and(|file| file.is_known_cached(range))
     }
 
     /// Forgotten when the pool closes the file.

@@ -254,6 +254,11 @@ pub trait File: Send + Sync + Debug {
         true
     }
 
+    /// Whether a read of a whole range would not wait for the disk. False where the system cannot tell.
+    fn is_known_cached(&self, _range: Range<u64>) -> bool {
+        false
+    }
+
     /// Advises the OS whether reads are random, which disables readahead until it is reset.
     fn expect_random_reads(&self, _random: bool) -> io::Result<()> {
         Ok(())
@@ -378,6 +383,11 @@ impl Map {
     /// See [`File::is_cached`]. More file systems can answer this, and it starts no read.
     pub fn is_cached(&self, offset: usize) -> bool {
         map_pages::is_cached(&self.raw, offset)
+    }
+
+    /// See [`File::is_known_cached`]. A real file can tell that only through its mapping.
+    pub fn is_known_cached(&self, range: Range<usize>) -> bool {
+        map_pages::is_known_cached(&self.raw, range)
     }
 
     /// Starts to read exactly the pages of a range from the disk, so that a read of them causes no read-ahead.

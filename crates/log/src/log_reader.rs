@@ -11,6 +11,8 @@ use crate::{LogError, Segments};
 
 /// Ranges that are closer than this are requested as one, because a request costs more than these bytes.
 const JOINED_GAP_BYTES: u64 = 8 * 1024;
+/// Ranges that are closer than this are probed as one, because a system call costs more than these pages.
+const PROBED_GAP_BYTES: u64 = 64 * 1024;
 /// Of a longer range, the kernel's own read-ahead fetches the rest. A damaged size must not load a whole file.
 const MAX_REQUEST_BYTES: u64 = 8 * 1024 * 1024;
 
@@ -115,20 +117,40 @@ impl Cursor<'_> {
         self.current.as_ref().is_none_or(|segment| segment.is_cached(offset - segment.base()))
     }
 
+    /// Whether reads of these ranges are known not to wait for the disk. Each lies within one file. A page between two
+    /// close ones may have to be cached too.
+    pub fn are_known_cached(&mut self, ranges: impl IntoIterator<Item = Range<u64>>) -> bool {
+        let mut ranges = ranges.into_iter().peekable();
+        while let Some(mut range) = ranges.next() {
+            while let Some(next) = ranges.next_if(|next| self.may_join(&range, next, PROBED_GAP_BYTES)) {
+                range.end = range.end.max(next.end);
+            }
+            if range.end > self.end.min(self.next_segment(range.start)) {
+                return false;
+            }
+            self.move_to(range.start);
+            let Some(segment) = &self.current else { return false };
+            if !segment.is_known_cached(range.start - segment.base()..range.end - segment.base()) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Starts to read the pages of these ranges from the disk, and hardly any others. Each lies within one file.
     pub fn request(&mut self, ranges: impl IntoIterator<Item = Range<u64>>) {
         let mut pending: Option<Range<u64>> = None;
         for range in ranges {
             match &mut pending {
-                Some(last) if self.may_join(last, &range) => last.end = last.end.max(range.end),
+                Some(last) if self.may_join(last, &range, JOINED_GAP_BYTES) => last.end = last.end.max(range.end),
                 _ => pending.replace(range).into_iter().for_each(|last| self.request_range(last)),
             }
         }
         pending.into_iter().for_each(|last| self.request_range(last));
     }
 
-    fn may_join(&self, first: &Range<u64>, second: &Range<u64>) -> bool {
-        let reach = first.end.saturating_add(JOINED_GAP_BYTES).min(self.next_segment(first.start));
+    fn may_join(&self, first: &Range<u64>, second: &Range<u64>, gap_bytes: u64) -> bool {
+        let reach = first.end.saturating_add(gap_bytes).min(self.next_segment(first.start));
         (first.start..reach).contains(&second.start)
     }
 

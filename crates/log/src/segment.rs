@@ -319,6 +319,14 @@ impl Segment {
         self.file.is_cached(offset)
     }
 
+    /// See [`File::is_known_cached`].
+    pub(crate) fn is_known_cached(&self, range: Range<u64>) -> bool {
+        match (self.map(), range.start.try_into(), range.end.try_into()) {
+            (Ok(Some(map)), Ok(start), Ok(end)) => map.is_known_cached(start..end),
+            _ => self.file.is_known_cached(range),
+        }
+    }
+
     /// See [`Map::request`]. Without a mapping, a read takes no more than its pages anyway.
     pub(crate) fn request(&self, range: Range<u64>) {
         if let (Ok(Some(map)), Ok(start), Ok(end)) = (self.map(), range.start.try_into(), range.end.try_into()) {

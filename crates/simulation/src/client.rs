@@ -58,6 +58,10 @@ impl Frame {
         self.0.ext_field(field).unwrap_or_else(|| panic!("{field} is missing in {:?}", self.0))
     }
 
+    pub(crate) fn has(&self, field: &str) -> bool {
+        self.0.ext_field(field).is_some()
+    }
+
     pub(crate) fn number(&self, field: &str) -> i64 {
         self.text(field).parse().unwrap()
     }

@@ -19,6 +19,9 @@ pub enum StoreError {
     /// A file of the commit log or a consume queue could not be opened, written, read or synced.
     #[error(transparent)]
     Log(#[from] LogError),
+    /// See [`get_quickly`](crate::MessageStore::get_quickly).
+    #[error("the read is large, or may have to wait for the disk")]
+    NotQuick,
     /// An I/O operation on another file of the store failed.
     #[error("cannot {op} {}", path.display())]
     Io {

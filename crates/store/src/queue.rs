@@ -192,15 +192,19 @@ impl Queue {
         Ok(if found { wanted.len() / UNIT_BYTES } else { 0 })
     }
 
-    /// Whether a read of the unit at `offset` would not wait for the disk.
-    pub(crate) fn is_cached(&self, offset: i64) -> bool {
-        let (state, position) = (self.state.lock(), offset.saturating_mul(UNIT_BYTES as i64));
-        if position >= state.units.tail_position {
+    /// Whether a read of `count` units from `offset` on would not wait for the disk. Together they are at most a page.
+    pub(crate) fn are_cached(&self, offset: i64, count: usize) -> bool {
+        const PAGE_BYTES: i64 = 4_096;
+        let (state, first) = (self.state.lock(), offset.saturating_mul(UNIT_BYTES as i64));
+        if first >= state.units.tail_position {
             return true;
         }
+        let last = first.saturating_add((count * UNIT_BYTES) as i64).min(state.units.tail_position) - 1;
         let files = Arc::clone(&state.units.files);
         drop(state);
-        files.is_cached(position as u64)
+        // Pages are counted from the start of a file.
+        let page_of = |position: i64| position % files.segment_bytes() as i64 / PAGE_BYTES;
+        files.is_cached(first as u64) && (page_of(first) == page_of(last) || files.is_cached(last as u64))
     }
 
     /// Resolves a unit's tags code, which may be in the ext files; `window` caches bytes for the following units.

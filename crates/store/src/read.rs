@@ -13,6 +13,8 @@ use crate::{SizeLimits, StoreError};
 
 /// Units read from a queue at a time.
 const CHUNK_UNITS: usize = 64;
+/// The most units that a quick read goes through.
+const MAX_QUICK_UNITS: i64 = 4 * CHUNK_UNITS as i64;
 
 /// Records are far apart, so upcoming ones are prefetched: how many units ahead, and how many bytes of each.
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +43,8 @@ pub(crate) struct Get<'a> {
     pub(crate) filter: Option<&'a dyn MessageFilter>,
     /// Messages from this position of the commit log on are not returned yet.
     pub(crate) log_end: i64,
+    /// It fails with [`StoreError::NotQuick`] unless it is small, and known to need no disk.
+    pub(crate) is_quick: bool,
 }
 
 /// State of the loop over the units.
@@ -106,6 +110,9 @@ pub(crate) fn get(
         let wanted = if get.filter.is_none() { (state.get.max_count - state.result.count).max(1) } else { CHUNK_UNITS };
         let next = state.result.next_begin_offset;
         let wanted = wanted.min(CHUNK_UNITS).min(usize::try_from(scan_end - next).unwrap_or(CHUNK_UNITS));
+        if get.is_quick && (next - get.offset >= MAX_QUICK_UNITS || !queue.are_cached(next, wanted)) {
+            return Err(StoreError::NotQuick);
+        }
         let read = queue.read(next, &mut buffer[..wanted])?;
         if read == 0 {
             // The units have expired meanwhile, or the offset lies in a gap between the archive and the log.
@@ -119,6 +126,9 @@ pub(crate) fn get(
         }
         let max_bytes = get.max_bytes.saturating_sub(state.result.bytes);
         let upcoming = Upcoming { queue, offset: next, units: &buffer[..read], filter: get.filter, max_bytes };
+        if get.is_quick && !cold.is_quick(&mut checker, upcoming) {
+            return Err(StoreError::NotQuick);
+        }
         cold.before_units(&mut checker, upcoming)?;
         for (index, bytes) in buffer[..read].iter().enumerate() {
             let from = if index == 0 { 0 } else { index + prefetch.units };

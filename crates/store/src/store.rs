@@ -221,7 +221,28 @@ impl MessageStore {
         out: &mut Vec<u8>,
     ) -> Result<GetResult, StoreError> {
         let copy = |record: &RecordParts<'_>| out.extend_from_slice(record.record);
-        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, log_end }, copy)
+        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, log_end, is_quick: false }, copy)
+    }
+
+    /// As [`get_before`](MessageStore::get_before), for a thread that must not wait, and for messages of any age.
+    ///
+    /// # Errors
+    /// Also [`StoreError::NotQuick`], unless the read is small and all its pages are known to be cached. `out` may
+    /// then have some of the records.
+    #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
+    pub fn get_quickly(
+        &self,
+        log_end: i64,
+        topic: &str,
+        queue_id: i32,
+        offset: i64,
+        max_count: usize,
+        max_bytes: usize,
+        filter: Option<&dyn MessageFilter>,
+        out: &mut Vec<u8>,
+    ) -> Result<GetResult, StoreError> {
+        let copy = |record: &RecordParts<'_>| out.extend_from_slice(record.record);
+        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, log_end, is_quick: true }, copy)
     }
 
     /// As [`get`](MessageStore::get), but passes each record to `each` without copying.
@@ -237,7 +258,12 @@ impl MessageStore {
         each: impl FnMut(&RecordParts<'_>),
     ) -> Result<GetResult, StoreError> {
         let max_count = max_count.min(self.limits.max_transfer_count());
-        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, log_end: i64::MAX }, each)
+        self.read(
+            topic,
+            queue_id,
+            read::Get { offset, max_count, max_bytes, filter, log_end: i64::MAX, is_quick: false },
+            each,
+        )
     }
 
     fn read(

@@ -14,10 +14,18 @@ pub(crate) struct PopLocks {
 }
 
 impl PopLocks {
-    /// A retry topic has the lock of its origin, because one pop reads both.
     pub(crate) fn lock(&self, group: &str, topic: &str) -> MutexGuard<'_, ()> {
+        self.of(group, topic).lock()
+    }
+
+    pub(crate) fn try_lock(&self, group: &str, topic: &str) -> Option<MutexGuard<'_, ()>> {
+        self.of(group, topic).try_lock()
+    }
+
+    /// A retry topic has the lock of its origin, because one pop reads both.
+    fn of(&self, group: &str, topic: &str) -> &Mutex<()> {
         let (topic, _) = pop_origin(topic, group);
-        self.locks[self.hasher.hash_one((group, topic)) as usize % self.locks.len()].lock()
+        &self.locks[self.hasher.hash_one((group, topic)) as usize % self.locks.len()]
     }
 }
 

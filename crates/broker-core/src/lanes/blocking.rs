@@ -10,11 +10,13 @@ use rocketmq_store::MessageStore;
 /// Fails on an event loop.
 #[inline]
 pub fn check_may_block() -> Result<(), Refusal> {
-    if !event_loop::is_current() {
-        return Ok(());
-    }
+    if event_loop::is_current() { Err(must_block()) } else { Ok(()) }
+}
+
+/// The refusal of an operation that has to leave its event loop.
+pub(crate) fn must_block() -> Refusal {
     let remark = "the broker has to read from its disk first; retry later";
-    Err(Refusal::new(response_code::SYSTEM_BUSY, remark).because(Cause::WouldBlock))
+    Refusal::new(response_code::SYSTEM_BUSY, remark).because(Cause::WouldBlock)
 }
 
 /// Fails on an event loop if the record at a position of the log has to come from the disk.

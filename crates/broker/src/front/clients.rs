@@ -48,6 +48,7 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         frame.ext_bool("keepsClaims", true);
         frame.ext_bool("checksHandles", true);
         frame.ext_bool("repeatsChanges", true);
+        frame.ext_bool("acksInPops", true);
         frame.ext_bool("sharesReplies", true);
         if let Some(id) = front.store_id.get() {
             frame.ext_str("storeId", id);

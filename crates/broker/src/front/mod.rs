@@ -14,6 +14,7 @@ mod backup;
 mod blocking;
 pub mod bodies;
 mod call_consumer;
+mod carried_acks;
 mod change_report;
 mod channel;
 mod client_calls;

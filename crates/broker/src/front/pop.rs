@@ -7,7 +7,7 @@ use std::time::Duration;
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop::hold::{
-    OnNotified, OnPopped, end_held_pops, held_pops, notify_or_hold, pop_or_hold,
+    OnNotified, OnPopped, end_held_pops, held_pops, notify_or_hold, pop_after_acks, pop_or_hold,
 };
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped, PoppedMessage};
 use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
@@ -19,6 +19,7 @@ use rocketmq_codec::message::{
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, header, succeed};
 
+use super::carried_acks::CarriedAcks;
 use super::context::Call;
 
 /// A pop that arrives this long after its poll time has ended is not served: its client has given up.
@@ -26,7 +27,7 @@ const LATE_MS: i64 = 500;
 
 pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
-    let Call { core, connection, session, request, out, .. } = call;
+    let Call { front, core, connection, session, request, out, .. } = call;
     let fields: PopMessageRequestHeader<'_> = header(request)?;
     let pop = typed(core, channel, &fields)?;
     if fields.ends_held == Some(true) {
@@ -39,6 +40,8 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
             format!("the pop arrived {late_ms} ms after its poll time ended; check the clocks of client and broker");
         return response.write(Err(Refusal::new(response_code::POLLING_TIMEOUT, remark)), &[], out);
     }
+    // First, because they make room under the group's limit of messages in flight.
+    let response = Response { acks: CarriedAcks::store(front, core, &fields)?, ..response };
     let later = || -> OnPopped {
         let (connection, response, code) = (Arc::clone(connection), response.clone(), request.code);
         let timer = RequestTimer::start(core);
@@ -53,8 +56,11 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
-    let result = pop_or_hold(core, pop, &mut session.records, later).transpose();
-    result.map_or(Ok(()), |result| response.write(result, &session.records, out))
+    let result = match &response.acks {
+        Some(acks) => pop_after_acks(core, pop, acks.ticket, &mut session.records, later),
+        None => pop_or_hold(core, pop, &mut session.records, later),
+    };
+    result.transpose().map_or(Ok(()), |result| response.write(result, &session.records, out))
 }
 
 pub(super) fn peek_message(mut call: Call<'_>) -> Handled {
@@ -142,6 +148,7 @@ struct Response {
     broker_name: String,
     not_found: i32,
     has_handles: bool,
+    acks: Option<CarriedAcks>,
 }
 
 impl Response {
@@ -154,6 +161,7 @@ impl Response {
             broker_name,
             not_found,
             has_handles: true,
+            acks: None,
         }
     }
 
@@ -182,6 +190,12 @@ impl Response {
         write_gaps(&popped, &mut frame);
         if let Some(priority) = popped.rest_priority {
             frame.ext_i64("restPriority", priority.into());
+        }
+        if let Some(acks) = self.acks.as_ref().filter(|_| popped.is_durable) {
+            acks.confirm(&mut frame);
+        }
+        if popped.is_put_off {
+            frame.ext_bool("putOff", true);
         }
         let body = frame.begin_body();
         for message in &popped.messages {

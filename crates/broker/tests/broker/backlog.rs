@@ -1,6 +1,6 @@
 //! Pulls and pops of consumers that are behind.
 
-use crate::pop::client::{jobs, pop_fields};
+use crate::pop::client::{NO_CHECKPOINT, jobs, pop_fields};
 use crate::support::{Peer, TestBroker, pull_fields, until};
 use rocketmq_codec::{request_code, response_code};
 
@@ -13,10 +13,12 @@ fn pull(peer: &mut Peer, offset: &str, sys_flag: &str, changes: &[(&str, &str)])
     peer.frame(request_code::PULL_MESSAGE, &fields, &[])
 }
 
-/// A broker whose topic T has two messages of 1 MiB that are old enough to be read off the event loop.
+/// A broker whose topic T has two messages of 1 MiB that are old enough to be read off the event loop. Topic
+/// Small has one small message of that age.
 fn with_backlog() -> (TestBroker, Peer) {
     let server = TestBroker::start();
     let mut peer = server.connect();
+    assert_eq!(peer.send("Small", 0, b"m", "TAGS\u{1}a\u{2}").code, response_code::SUCCESS);
     for (topic, count) in [("T", 2), ("Newer", 65)] {
         for index in 0..count {
             assert_eq!(peer.send(topic, 0, &vec![index; 1 << 20], "").code, response_code::SUCCESS);
@@ -89,4 +91,18 @@ fn a_pop_of_old_messages_takes_them_only_when_its_client_can_read_them() {
         .filter(|response| response.ext.iter().any(|(key, _)| key == "popTime"))
         .collect();
     assert_eq!(jobs(&popped[0]).iter().map(|job| job.body.as_bytes()[0]).collect::<Vec<_>>(), [1]);
+}
+
+/// Only a pop that stays on its event loop returns messages together with the outcome of acks.
+#[test]
+#[cfg(unix)]
+fn an_event_loop_pops_old_messages_that_are_cached_unless_they_are_large() {
+    let (_server, mut peer) = with_backlog();
+    let mut pop_on_loop = |group, topic, expression| {
+        peer.pop(&[("consumerGroup", group), ("topic", topic), ("exp", expression), ("acks", NO_CHECKPOINT)]).len()
+    };
+    assert_eq!(
+        [pop_on_loop("All", "Small", "*"), pop_on_loop("Tag", "Small", "a"), pop_on_loop("All", "T", "*")],
+        [1, 1, 0]
+    );
 }

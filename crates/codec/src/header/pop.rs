@@ -47,6 +47,9 @@ headers! {
         handles: Option<Cow<'a, str>> = "handles",
         /// Cancels `order`, which the client sets only for brokers that cannot pop this topic without it.
         any_order: Option<bool> = "anyOrder",
+        /// Messages of this group and topic that a pop which does not wait acknowledges first. For each checkpoint
+        /// `retryKind queueId startOffset popTime invisibleTime reviveQid offset,offset`, separated by `;`.
+        acks: Option<Cow<'a, str>> = "acks",
     }
 
     /// Request header of POP_LITE_MESSAGE (200070), `PopLiteMessageRequestHeader.java`.

@@ -105,6 +105,10 @@ impl File for Handle {
         self.world.lock().is_cached(self.inode, offset)
     }
 
+    fn is_known_cached(&self, range: Range<u64>) -> bool {
+        self.world.lock().is_range_cached(self.inode, range)
+    }
+
     fn sync_file_system(&self) -> io::Result<bool> {
         self.before.run(Operation::Sync, &self.path);
         self.world.lock().sync_everything(self).map(|()| true)

@@ -402,6 +402,10 @@ impl World {
         self.inodes.get(&inode).is_none_or(|inode| !inode.evicted.contains(&(offset as usize / PAGE)))
     }
 
+    pub(super) fn is_range_cached(&self, inode: u64, range: Range<u64>) -> bool {
+        (range.start - range.start % PAGE as u64..range.end).step_by(PAGE).all(|offset| self.is_cached(inode, offset))
+    }
+
     pub(super) fn drop_caches(&mut self) {
         for inode in self.inodes.values_mut() {
             let is_clean =

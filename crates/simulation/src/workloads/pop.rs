@@ -66,6 +66,12 @@ impl Lease {
         ];
         client.call(code, fields, &[]).map(drop)
     }
+
+    /// Its entry in the field `acks` of a pop.
+    fn entry(&self) -> String {
+        let fields: Vec<_> = self.handle.split(' ').collect();
+        [4, 6, 0, 1, 2, 3, 7].map(|index| fields[index]).join(" ")
+    }
 }
 
 pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
@@ -89,7 +95,9 @@ fn create_group(client: &mut Client) -> Attempt {
 }
 
 impl Pop {
-    fn pop(&mut self, client: &mut Client, is_diligent: bool) -> Attempt {
+    /// The pop carries the ack of `finished`.
+    fn pop(&mut self, client: &mut Client, is_diligent: bool, finished: Option<&Lease>) -> Attempt {
+        self.done.extend(finished.map(|lease| lease.name.clone()));
         let (began_ms, invisible_ms) = (kernel::now_ms(), random::pick(&[1_000, 3_000]));
         let fields: &Fields<'_> = &[
             ("consumerGroup", &GROUP),
@@ -97,16 +105,25 @@ impl Pop {
             ("queueId", &-1),
             ("maxMsgNums", &if is_diligent { 32 } else { random::pick(&[1, 4]) }),
             ("invisibleTime", &invisible_ms),
-            ("pollTime", &random::pick(&[0, 300])),
+            ("pollTime", &if finished.is_some() { 0 } else { random::pick(&[0, 300]) }),
             ("bornTime", &began_ms),
             ("order", &self.is_orderly),
         ];
-        let response = client.ask(POP_MESSAGE, fields, &[POLLING_TIMEOUT, PULL_NOT_FOUND])?;
+        let (mut fields, acks) = (fields.to_vec(), finished.map(Lease::entry));
+        if let Some(acks) = &acks {
+            fields.push(("acks", acks));
+        }
+        let response = client.ask(POP_MESSAGE, &fields, &[POLLING_TIMEOUT, PULL_NOT_FOUND])?;
         let records = response.records();
         let lease_ms = if TIME_MAY_JUMP.load(Ordering::Relaxed) { 0 } else { invisible_ms };
         let until_ms = began_ms + lease_ms - MAX_CLOCK_ERROR.as_millis() as i64;
         let is_planned = client.plan.has_only_planned_stops;
         records.iter().for_each(|record| self.note_delivery(record, until_ms, is_planned));
+        match finished {
+            Some(lease) if response.has("acked") => self.note_ack(lease),
+            Some(lease) => self.ack(client, lease)?,
+            None => {}
+        }
         let leases: Vec<_> = records.iter().map(|record| Lease::of(&response, record, until_ms)).collect();
         for (index, lease) in leases.iter().enumerate() {
             if is_diligent || !random::one_in(3) {
@@ -135,18 +152,23 @@ impl Pop {
     fn ack(&mut self, client: &mut Client, lease: &Lease) -> Attempt {
         self.done.insert(lease.name.clone());
         lease.request(client, ACK_MESSAGE, false)?;
+        self.note_ack(lease);
+        Ok(())
+    }
+
+    fn note_ack(&mut self, lease: &Lease) {
         trace!("has acknowledged {}", lease.name);
         if kernel::now_ms() < lease.until_ms {
             self.invisible_until_ms.entry(lease.name.clone()).and_modify(|until_ms| *until_ms = i64::MAX);
         }
-        Ok(())
     }
 
     /// Repeats the ack of a long job until its lease ends, so the ack may go to another master than the pop did.
     fn finish_job(&mut self, client: &mut Client) -> Attempt {
         self.running.retain(|lease| kernel::now_ms() < lease.until_ms);
         let Some(lease) = self.running.pop() else { return Ok(()) };
-        self.ack(client, &lease).inspect_err(|_| self.running.push(lease))
+        let acked = if random::one_in(2) { self.pop(client, false, Some(&lease)) } else { self.ack(client, &lease) };
+        acked.inspect_err(|_| self.running.push(lease))
     }
 
     fn note_delivery(&mut self, record: &MessageRecord<'_>, until_ms: i64, is_planned: bool) {
@@ -195,14 +217,14 @@ impl Workload for Pop {
             return self.finish_job(client);
         }
         if random::one_in(2) {
-            return self.pop(client, false);
+            return self.pop(client, false, None);
         }
         let message = self.ledger.message();
         self.ledger.send(client, message)
     }
 
     fn check(&mut self, client: &mut Client) -> Attempt {
-        self.pop(client, true)?;
+        self.pop(client, true, None)?;
         if let Some(name) = self.ledger.required().find(|name| !self.done.contains(*name)) {
             return Err(format!("{name} is not delivered"));
         }

@@ -17,12 +17,15 @@ use rocketmq_log::LogError;
 use crate::get::MessageFilter;
 use crate::integrity::Checker;
 use crate::queue::Queue;
+use crate::queue::ext::is_address;
 use crate::record::record_head;
 use crate::unit::{UNIT_BYTES, Unit};
 use demand::{Demand, Region, Width, share_of};
 
 /// The end of the log that counts as cached, until a read finds otherwise.
 const RECENT_BYTES: u64 = 64 * 1024 * 1024;
+/// The most bytes of old records that a thread which must not wait reads at a time. More would hold it up too.
+const MAX_CACHED_READ_BYTES: u64 = 256 * 1024;
 /// The entries and bytes that are requested ahead of a reader that goes through a queue.
 const AHEAD_UNITS: usize = 128;
 const AHEAD_BYTES: usize = 4 * 1024 * 1024;
@@ -102,6 +105,24 @@ impl ColdReads {
             self.evicted_to.store(log_end, Ordering::Relaxed);
         }
         is_cached
+    }
+
+    /// Whether a read of a queue is small, and is known to need no disk.
+    pub(crate) fn is_quick(&self, checker: &mut Checker<'_>, read: Upcoming<'_>) -> bool {
+        let units = &read.units[..read.count_within(read.units, read.max_bytes)];
+        // Any other unit leads to further files.
+        let is_plain = |unit: Unit| place_of(unit).is_some() && (read.filter.is_none() || !is_address(unit.tags_code));
+        let positions = || units.iter().map(|unit| Unit::decode(unit).physical_offset as u64);
+        // Where reads miss the cache, each has to request the pages of the next.
+        if !units.iter().map(Unit::decode).all(is_plain)
+            || positions().next().is_some_and(|first| self.may_be_cold(checker, first, |_| true))
+        {
+            return false;
+        }
+        let records = read.records_of(units);
+        records.iter().map(|record| record.end - record.start).sum::<u64>() <= MAX_CACHED_READ_BYTES
+            && checker.log.are_known_cached(records)
+            && checker.slots.are_known_cached(positions())
     }
 
     /// Prepares a read of a queue.

@@ -41,6 +41,9 @@ impl History {
                 return Ok(result);
             }
             if get.offset < archive_end {
+                if get.is_quick {
+                    return Err(StoreError::NotQuick);
+                }
                 return self.archive.get(&self.integrity.findings, queue, get, scan_end, result, each);
             }
             let result = read::get(&self.integrity, &self.cold, queue, get, scan_end, result, &mut each)?;

@@ -63,7 +63,7 @@ impl MessageStore {
         if offset >= max {
             return FirstRead::Nothing;
         }
-        if offset < queue.archive_end() || !queue.is_cached(offset) {
+        if offset < queue.archive_end() || !queue.are_cached(offset, 1) {
             return FirstRead::Disk;
         }
         queue.unit_at(offset).ok().flatten().map_or(FirstRead::Nothing, |unit| FirstRead::At(unit.physical_offset))

@@ -9,7 +9,7 @@ use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::check::check_pop;
-use super::{PopRequest, Popped, blocked_for, look, pop_once, vouch_for};
+use super::{PopRequest, Popped, blocked_for, is_group_behind, look, pop_once, vouch_for};
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::{Fate, Returned, retries};
@@ -38,10 +38,7 @@ pub fn pop_or_hold(
         hold(core, request, Respond::Pop(later())).slow_down(core, turn);
         return Ok(None);
     }
-    // Such a group's other pops may hold its lock while they wait for the disk.
-    let is_behind = pops_archive(core, &request) || is_group_behind(core, &request.group, request.topic());
-    let outcome = if is_behind { None } else { Some(pop_once(core, &request, records)) };
-    let Some(outcome) = outcome.filter(|outcome| !would_block(outcome)) else {
+    let Some(outcome) = pop_without_disk(core, &request, records) else {
         hold(core, request, Respond::Pop(later())).read_in_background(core);
         return Ok(None);
     };
@@ -55,6 +52,45 @@ pub fn pop_or_hold(
         deliver(core, &Arc::new(request), popped, ticket, records, later());
     }
     Ok(None)
+}
+
+/// As [`pop_or_hold`], for a pop whose response also confirms the acknowledgements that have the ticket `acks`. So it
+/// waits for nothing but its own write and theirs. If it would have to, it takes nothing and is
+/// [put off](Popped::is_put_off).
+pub fn pop_after_acks(
+    core: &Arc<Core>,
+    request: PopRequest,
+    acks: Ticket,
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPopped,
+) -> Result<Option<Popped>, Refusal> {
+    let has_turn = reads::next_turn(core, request.reader()).is_none();
+    let outcome = has_turn.then(|| pop_without_disk(core, &request, records)).flatten();
+    let (request, (popped, ticket)) = match outcome {
+        Some(outcome) => (request, outcome?),
+        None => {
+            records.clear();
+            // The pop that follows gets the gaps, and the verdict on an empty result.
+            let request = PopRequest { max_messages: 0, reports_gaps: false, ..request };
+            (request, (Popped { is_put_off: true, ..Popped::default() }, Ticket::default()))
+        }
+    };
+    // In this order it keeps the term of the acknowledgements, which is the earlier one.
+    let ticket = acks.and(ticket);
+    if ticket.is_ready() {
+        return vouch_for(core, &request, Popped { is_durable: true, ..popped }).map(Some);
+    }
+    deliver(core, &Arc::new(request), popped, ticket, records, later());
+    Ok(None)
+}
+
+/// `None` if the pop has to be repeated on a thread that may block.
+fn pop_without_disk(
+    core: &Core,
+    request: &PopRequest,
+    records: &mut Vec<u8>,
+) -> Option<Result<(Popped, Ticket), Refusal>> {
+    (!pops_archive(core, request)).then(|| pop_once(core, request, records)).filter(|outcome| !would_block(outcome))
 }
 
 /// Whether a pop would find a message. Returns `None` if the request is held until one would.
@@ -109,18 +145,6 @@ fn pops_archive(core: &Core, request: &PopRequest) -> bool {
         && (is_behind_in(request.topic(), request.queue_id)
             || retries::pop_topics(&core.meta, &request.group, request.topic())
                 .any(|(of, _)| is_behind_in(of.name(), None)))
-}
-
-/// Whether a group's next message is old in the queue of a topic where it has the largest lag.
-fn is_group_behind(core: &Core, group: &str, topic: &str) -> bool {
-    let Some(selected) = core.meta.topics.select(topic) else { return false };
-    let lag = |(queue_id, offset): (i32, i64)| {
-        let (_, max) = core.store.offsets(&*selected.queue(&core.store, queue_id).ok()?);
-        (offset < max).then_some((max - offset, queue_id, offset))
-    };
-    let offsets = core.meta.offsets.on_topic(group, topic).into_iter();
-    let readable = offsets.filter(|(queue_id, _)| *queue_id < selected.config().read_queue_nums);
-    readable.filter_map(lag).max().is_some_and(|(_, queue_id, offset)| is_old(core, topic, queue_id, offset))
 }
 
 fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<bool, Refusal> {
@@ -185,6 +209,7 @@ fn deliver(
     let (weak, request, records, bytes) = (Arc::downgrade(core), Arc::clone(request), records.to_vec(), records.len());
     let respond = move |durable: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
+        let popped = Popped { is_durable: durable.is_ok(), ..popped };
         let refusal = durable.err().filter(|_| core.writer.has_controller());
         let is_awaited =
             request.channel.is_open() && request.gives_up_at.is_none_or(|at| core.connection_clock().uptime() < at);

@@ -7,17 +7,18 @@ pub mod hold;
 use std::ops::Range;
 use std::sync::Arc;
 
+use parking_lot::MutexGuard;
 use rocketmq_auth::Actions;
 use rocketmq_codec::level::Level;
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Unparker, event_loop};
-use rocketmq_store::{GetResult, GetStatus};
+use rocketmq_store::{GetResult, GetStatus, MessageStore, StoreError};
 
 pub use self::check::PopRequest;
 use self::check::{CheckedPop, PopTopic, check_pop};
 use super::access::authorize_retries;
-use super::backlog::{check_may_block, is_old};
+use super::backlog::is_old;
 use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
 use super::retain::{Judgment, retain};
@@ -27,7 +28,7 @@ use crate::error::store_error;
 use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
 use crate::group::{ReadFilter, attempts, is_for_others_only, skips};
-use crate::lanes::blocking::check_may_read_queue;
+use crate::lanes::blocking::{check_may_read_queue, must_block};
 use crate::meta::offsets::Offsets;
 use crate::meta::order_info::OrderInfo;
 use crate::names;
@@ -64,6 +65,10 @@ pub struct Popped {
     pub gaps: Vec<Gap>,
     /// Whether its group is a lite group with limits.
     pub is_limited: bool,
+    /// Of a pop after acknowledgements: whether their ticket allows the response to confirm them.
+    pub is_durable: bool,
+    /// Of a pop after acknowledgements: it has not read anything, and its client has to repeat it without them.
+    pub is_put_off: bool,
 }
 
 /// One message of a pop.
@@ -159,7 +164,7 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     let checked = check_pop(core, request)?;
     core.writer.acks.check_capacity()?;
     let _running = request.orderly.then(|| begin_ordered(core)).transpose()?;
-    let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
+    let _exclusive = lock_offsets(core, &request.group, request.topic())?;
     let allowance = checked.allowance(core, request);
     let mut reading = Reading::new(core, request, &checked, true, records);
     if let Some(allowance) = &allowance {
@@ -211,6 +216,29 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     }
     super::quotas::reads::charge(core, request.reader(), records.len());
     Ok((popped, ticket))
+}
+
+/// An event loop does not wait for the other pops of a group that is behind, because they may be waiting for the disk.
+fn lock_offsets<'c>(core: &'c Core, group: &str, topic: &str) -> Result<MutexGuard<'c, ()>, Refusal> {
+    if let Some(exclusive) = core.groups.pop_locks.try_lock(group, topic) {
+        return Ok(exclusive);
+    }
+    if event_loop::is_current() && is_group_behind(core, group, topic) {
+        return Err(must_block());
+    }
+    Ok(core.groups.pop_locks.lock(group, topic))
+}
+
+/// Whether a group's next message is old in the queue of a topic where it has the largest lag.
+fn is_group_behind(core: &Core, group: &str, topic: &str) -> bool {
+    let Some(selected) = core.meta.topics.select(topic) else { return false };
+    let lag = |(queue_id, offset): (i32, i64)| {
+        let (_, max) = core.store.offsets(&*selected.queue(&core.store, queue_id).ok()?);
+        (offset < max).then_some((max - offset, queue_id, offset))
+    };
+    let offsets = core.meta.offsets.on_topic(group, topic).into_iter();
+    let readable = offsets.filter(|(queue_id, _)| *queue_id < selected.config().read_queue_nums);
+    readable.filter_map(lag).max().is_some_and(|(_, queue_id, offset)| is_old(core, topic, queue_id, offset))
 }
 
 /// Refuses an orderly or lite pop during a planned stop, which in turn waits until the result is dropped.
@@ -341,10 +369,6 @@ impl<'a> Reading<'a> {
                 && priority.is_none_or(|priority| priority >= self.request.min_priority);
             if offset < max && is_wanted && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
             {
-                // Nothing is taken before all queues are read, so another thread can begin again.
-                if event_loop::is_current() && is_old(self.core, topic.topic.name(), queue_id, offset) {
-                    check_may_block()?;
-                }
                 offset = self.read_queue(topic, queue_id, offset)?;
             }
             if offset < max {
@@ -409,10 +433,15 @@ impl<'a> Reading<'a> {
         let (count, bytes) = (self.max_messages - first, self.max_bytes.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
         let (start, counts_skips) = (at, self.moves_offsets && subscription.filter().is_some());
+        let may_be_slow = event_loop::is_current() && is_old(self.core, name, queue_id, offset);
+        let get = if may_be_slow { MessageStore::get_quickly } else { MessageStore::get_before };
         let mut result = loop {
-            let result = store
-                .get_before(waiters.confirmed(), name, queue_id, offset, count, bytes, filter, self.records)
-                .map_err(store_error)?;
+            let result =
+                match get(store, waiters.confirmed(), name, queue_id, offset, count, bytes, filter, self.records) {
+                    // Nothing is taken before all queues are read, so another thread can begin again.
+                    Err(StoreError::NotQuick) => return Err(must_block()),
+                    result => result.map_err(store_error)?,
+                };
             if result.status == GetStatus::Found {
                 break result;
             }

@@ -8,6 +8,9 @@ use crate::support::{Peer, Received};
 
 pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
+/// A value of the field `acks` that ends no message.
+pub const NO_CHECKPOINT: &str = "0 0 0 9999999999999 1 0 0";
+
 /// A popped message.
 #[derive(Debug, Clone)]
 pub struct Job {
@@ -58,6 +61,12 @@ pub fn jobs(response: &Received) -> Vec<Job> {
         }
     };
     response.records().iter().map(job).collect()
+}
+
+/// The field `acks` of a pop, with an entry for each.
+pub fn acks_of(jobs: &[Job]) -> String {
+    let entry = |job: &Job| [4, 6, 0, 1, 2, 3, 7].map(|field| job.handle[field].as_str()).join(" ");
+    jobs.iter().map(entry).collect::<Vec<_>>().join(";")
 }
 
 pub fn bodies(jobs: &[Job]) -> Vec<&str> {

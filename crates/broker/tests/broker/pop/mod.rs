@@ -1,5 +1,6 @@
 //! POP, on a virtual clock and an in-memory disk.
 
+mod carried_acks;
 pub mod client;
 mod delivery;
 mod durability;
