@@ -1,7 +1,7 @@
 /** A message as callers get it. It leaves out the addresses of its sender and of a consumer that has failed at it. */
+import { isUtf8 } from 'node:buffer'
 import type { MessageExt } from '../message/message-ext.js'
-import { bodyJson } from '../message/message-json.js'
-import { MessageConst, userProperties } from '../message/properties.js'
+import { MessageConst, isUserProperty } from '../message/properties.js'
 
 const MARKS: ReadonlySet<string> = new Set([MessageConst.DEDUPLICATION, MessageConst.DEDUPLICATION_ID])
 
@@ -39,23 +39,29 @@ export const MESSAGE_SCHEMA = {
 
 /** The properties that its sender has set. The marks of deduplication are not among them. */
 export function sentProperties({ properties }: MessageExt): Record<string, string> {
-  return userProperties([...properties].filter(([name]) => !MARKS.has(name)))
+  const sent: (readonly [string, string])[] = []
+  properties.forEach((value, name) => isUserProperty(name) && !MARKS.has(name) && sent.push([name, value]))
+  return Object.fromEntries(sent)
 }
 
 export function messageJson(message: MessageExt): object {
-  const { topic, msgId, tags, keys, liteTopic, priority, storeTimestamp, failure } = message
+  // First, so that the getters find the properties decoded.
+  const properties = sentProperties(message)
+  const { topic, msgId, tags, keys, liteTopic, priority, storeTimestamp, failure, bodyView } = message
+  const isText = isUtf8(bodyView)
   return {
     topic,
     msgId,
     tags,
     keys: keys?.split(' ').filter(key => key !== '') ?? [],
-    orderingKey: message.getProperty(MessageConst.SHARDING_KEY),
+    orderingKey: message.orderingKey,
     liteTopic,
     priority,
     contentType: message.getProperty(MessageConst.CONTENT_TYPE),
-    properties: sentProperties(message),
+    properties,
     storeTimestamp,
     failure: failure && { name: failure.name, message: failure.message, timestamp: failure.timestamp },
-    ...bodyJson(message.body)
+    body: isText ? bodyView.toString() : undefined,
+    bodyBase64: isText ? undefined : bodyView.toString('base64')
   }
 }

@@ -31,7 +31,7 @@ export function jsonOf(message: MessageExt): object {
   }
 }
 
-export function bodyJson(body: Buffer): { body: string } | { bodyBase64: string } {
+function bodyJson(body: Buffer): { body: string } | { bodyBase64: string } {
   return isUtf8(body) ? { body: body.toString() } : { bodyBase64: body.toString('base64') }
 }
 

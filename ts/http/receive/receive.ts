@@ -111,7 +111,7 @@ function thoseThatFit(place: Place, received: readonly Delivered[]): string[] {
   let bytes = '{"messages":[]}'.length
   for (const { message, delivery } of received) {
     const handle = handleOf(place, delivery)
-    const json = JSON.stringify({ ...messageJson(message), handle, attempt: delivery.retries + 1 })
+    const json = JSON.stringify(Object.assign(messageJson(message), { handle, attempt: delivery.retries + 1 }))
     bytes += Buffer.byteLength(json) + ','.length
     if (bytes > MAX_RESPONSE_BYTES && texts.length > 0) break
     texts.push(json)

@@ -6,7 +6,7 @@ import { respond } from '../call.js'
 import { readQuery } from '../parameters.js'
 import { Problem } from '../problem.js'
 import { Brokers } from '../brokers.js'
-import { HANDLE_SCHEMA, deliveryOf, handleOf } from './handle.js'
+import { HANDLE_SCHEMA, HandleReader, handleOf } from './handle.js'
 import { Members } from './members.js'
 import { BODY_SCHEMA, MAX_BODY_BYTES, MAX_HANDLES, readBody } from './settle-body.js'
 import { Settlement } from './settlement.js'
@@ -54,9 +54,10 @@ export const SETTLE: Route = {
     const place = await brokers.locate(target)
     const members = await caller.client(Members.KIND)
     const settlement = new Settlement(brokers, place)
+    const handles = new HandleReader(place)
     async function settle(handle: string, act: (delivery: Delivery) => Promise<object | void>): Promise<Result> {
       try {
-        return { status: 200, ...(await act(deliveryOf(place, handle))) }
+        return { status: 200, ...(await act(handles.read(handle))) }
       } catch (error) {
         return settlement.problemOf(error, `topic ${target.topic}`)
       }
