@@ -328,9 +328,11 @@ export class Leases {
 
   /** @param doing the operation under which a failure is reported; without it the caller handles the failure */
   #track(request: Promise<unknown>, doing?: string): Promise<void> {
-    const settled: Promise<void> = request
-      .catch((error: unknown) => doing !== undefined && this.#report(toError(error), doing))
-      .then(() => void this.#inFlight.delete(settled))
+    const end = (): void => void this.#inFlight.delete(settled)
+    const settled: Promise<void> = request.then(end, (error: unknown) => {
+      if (doing !== undefined) this.#report(toError(error), doing)
+      end()
+    })
     this.#inFlight.add(settled)
     return settled
   }

@@ -9,6 +9,7 @@ import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { endsWithin } from '../queues/in-flight.js'
 import type { SimpleConsumerConfig } from './options.js'
+import { ReadAhead } from './read-ahead.js'
 import type { Demand, PopSink, Receiver } from './receiver.js'
 import { receiverOfTopics } from './topic-sources.js'
 import type { ReadingOptions } from '../member/deserializing.js'
@@ -44,6 +45,7 @@ export class Receives implements Arrivals, PopSink {
   readonly #hooks: DeliveryHooks
   readonly #defaultInvisibleTimeMs: number
   readonly #waiters = new Set<Waiter>()
+  readonly #readAhead: ReadAhead
   /** Messages that arrived when no call was waiting, oldest first. */
   #buffered: { readonly message: MessageExt; readonly queue: HeldMessages }[] = []
   #isServing = false
@@ -54,6 +56,7 @@ export class Receives implements Arrivals, PopSink {
   constructor(member: GroupMember, config: SimpleConsumerConfig & ReadingOptions, hooks: DeliveryHooks) {
     this.#member = member
     this.#hooks = hooks
+    this.#readAhead = new ReadAhead(member, () => this.#handBackUnwanted())
     this.#defaultInvisibleTimeMs = config.invisibleTimeMs
     this.receiver = receiverOfTopics(member, this, config)
   }
@@ -62,13 +65,15 @@ export class Receives implements Arrivals, PopSink {
     const { maxMessages, invisibleTimeMs, waitMs, signal } = request
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) throw new AbortedError('receiving messages', signal)
+      const nowMs = timers.now()
+      this.#readAhead.receiving(request, nowMs)
       // With a spread, V8 gives each waiter a hidden class of its own, and thousands may wait.
       const waiter: Waiter = {
         maxMessages,
         invisibleTimeMs,
         waitMs,
         signal,
-        deadlineMs: timers.now() + waitMs,
+        deadlineMs: nowMs + waitMs,
         timer: undefined,
         isExpired: false,
         resolve,
@@ -79,7 +84,7 @@ export class Receives implements Arrivals, PopSink {
         }
       }
       this.#waiters.add(waiter)
-      void this.#serve()
+      if (this.#buffered.length > 0) void this.#serve()
       waiter.timer = timers.setTimeout(() => void this.#expire(waiter), waitMs)
       if (signal !== undefined) listenToAbort(signal, waiter)
       this.receiver.wake()
@@ -96,8 +101,23 @@ export class Receives implements Arrivals, PopSink {
       deadlineMs = Math.max(deadlineMs, waiter.deadlineMs)
       invisibleTimeMs ??= waiter.invisibleTimeMs
     }
-    const waitMs = Math.max(0, deadlineMs - timers.now())
-    return { count, waitMs, invisibleTimeMs: invisibleTimeMs ?? this.#defaultInvisibleTimeMs }
+    const ahead = this.#readAhead.count
+    const next = ahead > 0 ? this.#readAhead.request : undefined
+    return {
+      count: count + ahead,
+      waitMs: Math.max(next?.waitMs ?? 0, deadlineMs - timers.now()),
+      invisibleTimeMs: invisibleTimeMs ?? next?.invisibleTimeMs ?? this.#defaultInvisibleTimeMs
+    }
+  }
+
+  /** See `Leases#acknowledge()`. */
+  async acknowledge(message: MessageExt): Promise<boolean> {
+    this.#readAhead.ackBegan()
+    try {
+      return await this.receiver.leases.acknowledge(message)
+    } finally {
+      this.#readAhead.ackEnded()
+    }
   }
 
   take(messages: readonly MessageExt[], queue: HeldMessages): void {
@@ -144,6 +164,12 @@ export class Receives implements Arrivals, PopSink {
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
     const locations = [...this.#inLoops.values()].filter(own => callers.some(({ location }) => location === own))
     return locations.length === 0 ? undefined : this.#loopsFinished(locations)
+  }
+
+  #handBackUnwanted(): void {
+    if (this.#waiters.size > 0) return
+    this.receiver.cancel()
+    this.receiver.releaseWaiting(Infinity)
   }
 
   async #loopsFinished(except: readonly (string | undefined)[]): Promise<void> {

@@ -10,6 +10,8 @@ import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { capabilitiesOf } from '../../remoting/capabilities.js'
+import type { Offsets } from './carried-acks.js'
+import { CarriedAcks, expiredIn } from './carried-acks.js'
 
 /** The most messages that a broker returns for one request. */
 export const MAX_POP_MESSAGES = 32
@@ -130,6 +132,7 @@ export class PopRequests {
   readonly #group: string
   /** The addresses that lack BATCH_ACK_MESSAGE: brokers before 5.1.4, and proxies. */
   readonly #withoutBatchAck = new Set<string>()
+  readonly #carried = new CarriedAcks((brokerName, offsets) => this.#ackAlone(brokerName, offsets))
 
   constructor(instance: ClientInstance, group: string) {
     this.#instance = instance
@@ -142,6 +145,7 @@ export class PopRequests {
     const address = this.#instance.requireMaster(brokerName)
     const code = RequestCode.POP_MESSAGE
     const timeoutMs = pollMs === 0 ? this.#instance.config.mqClientApiTimeout : pollMs + LONG_POLL_MARGIN_MS
+    const acks = this.#carried.takeFor(request)
     const extFields = {
       consumerGroup: this.#group,
       topic: subscription.topic,
@@ -163,9 +167,21 @@ export class PopRequests {
       reportsGaps: true,
       minPriority: request.minPriority > 0 ? request.minPriority : undefined,
       renews: request.renews || undefined,
-      endsHeld: request.endsHeld || undefined
+      endsHeld: request.endsHeld || undefined,
+      acks: acks?.field
     }
-    const response = await this.#instance.remoting.invoke(address, { code, extFields }, idleTimeout(timeoutMs))
+    let response: RemotingCommand
+    try {
+      response = await this.#instance.remoting.invoke(address, { code, extFields }, idleTimeout(timeoutMs))
+    } catch (error) {
+      acks?.fail(error)
+      throw error
+    }
+    acks?.responded(response)
+    if (acks !== undefined && response.extFields['putOff'] === 'true') {
+      this.#carried.notePutOff(brokerName)
+      return this.pop(request)
+    }
     switch (response.code) {
       case ResponseCode.SUCCESS:
       case ResponseCode.POLLING_TIMEOUT:
@@ -189,23 +205,31 @@ export class PopRequests {
   }
 
   /**
-   * BATCH_ACK_MESSAGE (200151), or one ACK_MESSAGE (200051) for each message if the broker lacks it.
+   * If the caller pops before it yields, that pop may carry the acknowledgements.
    *
    * @returns the checkpoints that had expired, which only our broker reports
    */
-  async ack(brokerName: string, offsets: ReadonlyMap<PopCheckpoint, readonly number[]>): Promise<PopCheckpoint[]> {
+  ack(brokerName: string, offsets: Offsets): Promise<PopCheckpoint[]> {
+    const { routes, features, remoting } = this.#instance
+    // A hook may look for acknowledgements, or change the topic of a pop.
+    const isTaken = !remoting.hasHooks && features.of(routes.masterAddress(brokerName) ?? '')?.acksInPops === true
+    return isTaken && !isOfLiteTopics(offsets)
+      ? this.#carried.add(brokerName, offsets)
+      : this.#ackAlone(brokerName, offsets)
+  }
+
+  /** BATCH_ACK_MESSAGE (200151), or one ACK_MESSAGE (200051) for each message if the broker lacks it. */
+  async #ackAlone(brokerName: string, offsets: Offsets): Promise<PopCheckpoint[]> {
     const { brokerApi } = this.#instance
     const address = this.#instance.requireMaster(brokerName)
     const limits = this.#instance.waitOptions()
     // A batch cannot name a lite topic.
-    const isLite = offsets.keys().next().value?.liteTopic !== undefined
-    if (!isLite && !this.#withoutBatchAck.has(address)) {
+    if (!isOfLiteTopics(offsets) && !this.#withoutBatchAck.has(address)) {
       const acks = [...offsets].map(([checkpoint, acked]) => this.#batchAck(checkpoint, acked))
       const body = Buffer.from(JSON.stringify({ brokerName, acks }))
       try {
         const code = RequestCode.BATCH_ACK_MESSAGE
-        const { expired } = (await brokerApi.invoke(address, code, { bname: brokerName }, limits, body)).extFields
-        return expired === undefined ? [] : [...offsets.keys()].filter((_, at) => `,${expired},`.includes(`,${at},`))
+        return expiredIn(await brokerApi.invoke(address, code, { bname: brokerName }, limits, body), offsets)
       } catch (error) {
         if (!(error instanceof BrokerError) || error.responseCode !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
           throw error
@@ -289,6 +313,10 @@ export class PopRequests {
       b: bits.toString('base64')
     }
   }
+}
+
+function isOfLiteTopics(offsets: Offsets): boolean {
+  return offsets.keys().next().value?.liteTopic !== undefined
 }
 
 function popResponseOf(response: RemotingCommand, request: PopRequest): PopResponse {

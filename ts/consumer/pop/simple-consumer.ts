@@ -75,6 +75,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
   readonly #membership: Membership
   readonly #definitions = new DefinedTopics()
   readonly #deliveries: DeliveryHooks
+  readonly #defaultRequest: ReceiveRequest
   /** Exists once the consumer has started. */
   #receives: Receives | undefined
 
@@ -98,6 +99,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
     })
     super(membership)
     this.#config = config
+    this.#defaultRequest = this.#requestOf({})
     this.#membership = membership
     this.#deliveries = new DeliveryHooks(membership.hooks, config.consumerGroup, config.namespace)
   }
@@ -144,13 +146,8 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * @throws BrokerError, ConnectionError, TimeoutError or RouteError if all brokers of all topics fail
    * @throws ConfigError if an option is unknown or invalid; AbortedError
    */
-  async receive({ signal, ...options }: ReceiveOptions = {}): Promise<Received<Value>[]> {
-    const { invisibleTimeMs = this.#config.invisibleTimeMs, ...rest } = readOptions(
-      'receive()',
-      RECEIVE_OPTIONS,
-      options
-    )
-    const request = { ...rest, invisibleTimeMs, signal: checkedSignal(signal) }
+  async receive(options?: ReceiveOptions): Promise<Received<Value>[]> {
+    const request = options === undefined ? this.#defaultRequest : this.#requestOf(options)
     // The receiver has given the messages their values.
     return (await this.#running().receive(request)) as Received<Value>[]
   }
@@ -180,8 +177,10 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * @throws ClientStateError after the shutdown, or if `nack()` has scheduled a retry
    */
   async ack(message: MessageExt): Promise<boolean> {
-    const inTime = await this.#settle(message, this.#notClosed().receiver.leases.acknowledge(message))
-    this.#receives!.count(message, 'consumed')
+    const receives = this.#notClosed()
+    const inTime = await receives.acknowledge(message)
+    receives.leaveLoop(message)
+    receives.count(message, 'consumed')
     this.#deliveries.acknowledged(message)
     return inTime
   }
@@ -197,12 +196,12 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
     const { leases, retries } = this.#notClosed().receiver
     leases.checkOpen(message)
     const error = thrown === undefined ? undefined : toError(thrown)
-    const sent = retries.sendBack(message, {
+    await retries.sendBack(message, {
       error,
       delayMs,
       delayLevel: error instanceof NonRetryableError ? DEAD_LETTER : 0
     })
-    await this.#settle(message, sent)
+    this.#receives!.leaveLoop(message)
     this.#receives!.count(message, 'failed')
     this.#deliveries.failed(message)
   }
@@ -224,10 +223,13 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
     await this.#notClosed().receiver.leases.change(message, invisibleTimeMs)
   }
 
-  async #settle<T>(message: MessageExt, request: Promise<T>): Promise<T> {
-    const result = await request
-    this.#receives!.leaveLoop(message)
-    return result
+  #requestOf({ signal, ...options }: ReceiveOptions): ReceiveRequest {
+    const {
+      maxMessages,
+      waitMs,
+      invisibleTimeMs = this.#config.invisibleTimeMs
+    } = readOptions('receive()', RECEIVE_OPTIONS, options)
+    return { maxMessages, invisibleTimeMs, waitMs, signal: checkedSignal(signal) }
   }
 
   async *#loop(

@@ -1,6 +1,7 @@
 /** The one way by which a group receives messages and settles them, directly at a broker or through Apache's proxy. */
 import type { Receipt } from '../grpc/records.js'
 import type { GroupContext } from '../grpc/session.js'
+import type { Offsets } from './carried-acks.js'
 import type { ProxyRequests } from './proxy-requests.js'
 import type { Change, PopCheckpoint, PopRequest, PopResponse } from './requests.js'
 import { PopRequests, ProxyRefusal } from './requests.js'
@@ -23,6 +24,11 @@ export type Checkpoint = PopCheckpoint | ProxyCheckpoint
 
 export function isOfProxy(checkpoint: Checkpoint): checkpoint is ProxyCheckpoint {
   return 'receipts' in checkpoint
+}
+
+function areOfBrokers(offsets: ReadonlyMap<Checkpoint, readonly number[]>): offsets is Offsets {
+  for (const checkpoint of offsets.keys()) if (isOfProxy(checkpoint)) return false
+  return true
 }
 
 /** The requests that settle deliveries. */
@@ -88,13 +94,13 @@ export class PopTransport implements Settling {
   }
 
   ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<Checkpoint[]> {
+    if (areOfBrokers(offsets)) return this.#remoting.ack(brokerName, offsets)
     const ofBroker = new Map<PopCheckpoint, readonly number[]>()
     const ofProxy = new Map<ProxyCheckpoint, readonly number[]>()
     for (const [checkpoint, acked] of offsets) {
       if (isOfProxy(checkpoint)) ofProxy.set(checkpoint, acked)
       else ofBroker.set(checkpoint, acked)
     }
-    if (ofProxy.size === 0) return this.#remoting.ack(brokerName, ofBroker)
     const requests: Promise<Checkpoint[]>[] = [this.#proxyOf(brokerName).then(proxy => proxy.ack(ofProxy))]
     if (ofBroker.size > 0) requests.push(this.#remoting.ack(brokerName, ofBroker))
     return Promise.all(requests).then(expired => expired.flat())
