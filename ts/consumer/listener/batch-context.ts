@@ -55,33 +55,36 @@ class BatchCall {
   }
 }
 
-/** By the context that the service has made for the call. */
-const calls = new WeakMap<CallContext, BatchCall>()
+/**
+ * Under this key, the context that the service has made has its batch. A WeakMap would keep the messages and their
+ * values until the next full collection.
+ */
+const BATCH = Symbol('batch')
 
-export function beginBatch(call: CallContext, parts: readonly Part<Source>[]): void {
-  calls.set(call, new BatchCall(parts))
+type Call = CallContext & { [BATCH]?: BatchCall }
+
+export function beginBatch(call: Call, parts: readonly Part<Source>[]): void {
+  call[BATCH] = new BatchCall(parts)
 }
 
 /** Returns the messages that the handler has failed, if any. */
-export function endBatch(call: CallContext): Failures | undefined {
-  const batch = calls.get(call)
+export function endBatch(call: Call): Failures | undefined {
+  const batch = call[BATCH]
   if (batch !== undefined) batch.hasEnded = true
   return batch?.failures
 }
 
-export function hasFailedSome(call: CallContext): boolean {
-  return calls.get(call)?.failures !== undefined
+export function hasFailedSome(call: Call): boolean {
+  return call[BATCH]?.failures !== undefined
 }
 
 /** Its methods need no `this`, so that a handler can destructure them. */
-export function batchContextOf(call: CallContext, messages: readonly MessageExt[]): BatchContext {
-  const batch = calls.getOrInsertComputed(call, () => new BatchCall([]))
+export function batchContextOf(call: Call, messages: readonly MessageExt[]): BatchContext {
+  const batch = (call[BATCH] ??= new BatchCall([]))
   let members: ReadonlySet<MessageExt> | undefined
   return {
     signal: call.signal,
-    get timeoutSignal() {
-      return call.timeoutSignal
-    },
+    timeoutSignal: call.timeoutSignal,
     fail(message, error = new Error('the batch handler has failed the message')) {
       members ??= new Set(messages)
       if (!members.has(message)) {

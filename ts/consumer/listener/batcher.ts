@@ -10,6 +10,9 @@ import type { Part, Source } from './worker.js'
 /** A message that has failed so often comes alone, so that a bad one stops taking others with it. */
 const ALONE_FROM_RETRIES = 2
 
+/** For `concat()`, which is many times faster than `flatMap()`. */
+const NONE: readonly MessageExt[] = []
+
 /** What a batcher needs of its service. */
 export interface BatchHost<From extends Source> {
   readonly waiting: Rotation<From>
@@ -170,10 +173,7 @@ export class Batcher<From extends Source> {
     const queue = source.processQueue
     let count = batch.counts.get(source) ?? 0
     const next = this.#host.startable(source, count + batch.maxCount - batch.count, rules)
-    for (; count < next.length && this.#fits(batch, next[count]!); count++) {
-      batch.count++
-      batch.bytes += next[count]!.bodyLength
-    }
+    while (count < next.length && this.#tryCount(batch, next[count]!)) count++
     const isFull = batch.count === batch.maxCount || batch.bytes >= rules.maxBytes || count < source.messages.length
     batch.isComplete ||= isFull || !rules.isHandler
     if (count === 0) return false
@@ -183,10 +183,15 @@ export class Batcher<From extends Source> {
     return true
   }
 
-  #fits({ count, bytes, rules }: Batch<From>, message: MessageExt): boolean {
-    if (count === 0) return true
-    if (bytes + message.bodyLength > rules.maxBytes) return false
-    return this.#batching.rulesOf(message) === rules && !this.#isAlone(message)
+  #tryCount(batch: Batch<From>, message: MessageExt): boolean {
+    const { rules } = batch
+    const bytes = batch.bytes + message.bodyLength
+    if (batch.count > 0) {
+      if (bytes > rules.maxBytes || this.#batching.rulesOf(message) !== rules || this.#isAlone(message)) return false
+    }
+    batch.count++
+    batch.bytes = bytes
+    return true
   }
 
   #isAlone(message: MessageExt): boolean {
@@ -218,11 +223,13 @@ export class Batcher<From extends Source> {
 export function messagesOf(parts: readonly Part<Source>[]): readonly MessageExt[] {
   if (parts.length === 1) return parts[0]!.messages
   const byQueue = Map.groupBy(parts, ({ source }) => source.processQueue.messageQueue.key)
-  const messages: MessageExt[] = []
-  for (const ofQueue of byQueue.values()) {
-    const sorted = ofQueue.flatMap(part => part.messages)
-    if (ofQueue.length > 1) sorted.sort((a, b) => a.queueOffsetNumber - b.queueOffsetNumber)
-    messages.push(...sorted)
-  }
-  return messages
+  return NONE.concat(...byQueue.values().map(inOrder))
+}
+
+/** The parts of a queue mostly follow each other, and a sort would read every record again. */
+function inOrder(parts: readonly Part<Source>[]): MessageExt[] {
+  const messages = NONE.concat(...parts.map(part => part.messages))
+  const follows = (part: Part<Source>, at: number): boolean =>
+    at === 0 || parts[at - 1]!.messages.at(-1)!.queueOffsetNumber < part.messages[0]!.queueOffsetNumber
+  return parts.every(follows) ? messages : messages.sort((a, b) => a.queueOffsetNumber - b.queueOffsetNumber)
 }
