@@ -35,13 +35,14 @@ export function batchesOf(
 ): Batch[] {
   const { orderCountInfo = '', suspects, isLimited } = response.extFields
   const terms = { takesTurns: takesTurns(response), isLimited: isLimited === 'true' }
-  // Each entry is a count of redeliveries, or ends with one.
-  const counts = orderCountInfo.split(';').map(entry => Number(/\d{1,6}$/.exec(entry)?.[0]))
-  const isMixed = messages.some(({ liteTopic }) => liteTopic !== messages[0]!.liteTopic)
+  const counts = orderCountInfo.split(';')
+  // Each reading of a property searches the record.
+  const liteTopics = messages.map(({ liteTopic }) => liteTopic)
+  const isMixed = liteTopics.some(liteTopic => liteTopic !== liteTopics[0])
   const batches = new Map<string, Batch>()
   for (const [at, viewed] of messages.entries()) {
     if (viewed.liteOffset === undefined) throw new ProtocolError(`${viewed.toString()} is in no lite topic`)
-    const liteTopic = viewed.liteTopic!
+    const liteTopic = liteTopics[at]!
     // A lite topic that waits must not keep the messages of the others in memory.
     const message = isMixed ? viewed.clone() : viewed
     if (batches.get(liteTopic)?.messages.push(message) !== undefined) continue
@@ -50,8 +51,10 @@ export function batchesOf(
     // The position tells the broker that the batch is not of an earlier lite topic with this name.
     const checkpoint = { ...shared, liteTopic, startOffset: message.commitLogOffset.toNumber() }
     batches.set(liteTopic, { messages: [message], checkpoint, isSuspect, ...terms })
+    // Each entry is a count of redeliveries, or ends with one.
+    const count = Number(/\d{1,6}$/.exec(counts[at] ?? '')?.[0])
     // Apache's broker counts a redelivery against the whole batch, but the later messages were not started.
-    while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
+    while (message.reconsumeTimes < count) message.countRedelivery()
   }
   return [...batches.values()]
 }
