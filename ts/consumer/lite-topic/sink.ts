@@ -40,15 +40,17 @@ export class LiteSink implements Sink {
   }
 
   /**
-   * How many messages to ask for. Brokers limit only the stored bytes of a pop, and those may inflate a thousandfold. It
-   * is at least one, so that a message arrives however large it is.
+   * How many messages to ask for. Brokers limit only the stored bytes of a pop, and those may inflate a thousandfold.
+   * It is at least one, so that a message arrives however large it is.
    */
   get popSize(): number {
     const roomBytes = Math.min(this.#freeBytes * MAX_SHARE, this.admittedBytes, TARGET_BYTES)
     return Math.min(Math.max(Math.floor(roomBytes / this.#expectedBytes), 1), MAX_POP_MESSAGES)
   }
 
-  /** How far a response may be inflated. The responses of all sources may arrive before the first of them is counted. */
+  /**
+   * How far a response may be inflated. The responses of all sources may arrive before the first of them is counted.
+   */
   get admittedBytes(): number {
     return Math.max(0, Math.ceil(this.#freeBytes / Math.max(1, this.receiver.sources.all.length)))
   }

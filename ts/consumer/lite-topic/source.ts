@@ -28,9 +28,9 @@ const RESYNC_PAUSE_MS = 10
 export class LiteSource extends Source<Batch> {
   readonly sync: SubscriptionSync
   readonly maxCount = Infinity
-  /** The limits of memory count on that, and so does the broker. */
+  /** The member's limits of memory assume one response of each broker at a time. */
   readonly maxPops = 1
-  /** The member makes its offer, so a probe would find out nothing. */
+  /** The member itself sets this source's offer, so a probe would find out nothing. */
   readonly freshUntilMs = Infinity
   readonly #owner: LiteSources
   readonly #parent: MessageQueue
@@ -63,9 +63,9 @@ export class LiteSource extends Source<Batch> {
   }
 
   /**
-   * A turn has gone back for lack of a worker, so this broker outranks the others for one pop. Otherwise the broker that
-   * responds first would get every free worker, and the turns of the others would always go back. A lasting order among
-   * the brokers would make free workers wait for the slowest.
+   * A turn has gone back for lack of a worker, so this broker outranks the others for one pop. Otherwise the broker
+   * that responds first would get every free worker, and the turns of the others would always go back. A lasting order
+   * among the brokers would make free workers wait for the slowest.
    */
   passedOver(): void {
     if (this.pops.length === 0) this.setBacklog(true, 1)

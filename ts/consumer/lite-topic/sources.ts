@@ -17,7 +17,9 @@ export interface Subscribed {
   readonly early: Change[]
 }
 
-/** All brokers of the parent, because a lite topic may be on any of them. Each gets all of the member's subscriptions. */
+/**
+ * All brokers of the parent, because a lite topic may be on any of them. Each gets all of the member's subscriptions.
+ */
 export class LiteSources extends Sources<LiteSource> {
   readonly queues = []
   readonly receiver: Receiver
@@ -65,7 +67,10 @@ export class LiteSources extends Sources<LiteSource> {
     this.#hasSubscribed = true
   }
 
-  /** Another member of an exclusive group has taken the lite topic. Every broker reports that, but only the first report counts. */
+  /**
+   * Another member of an exclusive group has taken the lite topic. Every broker reports that, but only the first report
+   * counts.
+   */
   lost(name: string): void {
     if (!this.names.delete(name)) return
     this.sink.service.drop(name)

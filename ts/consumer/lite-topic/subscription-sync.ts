@@ -46,7 +46,10 @@ export class SubscriptionSync {
     this.#onFailure = onFailure
   }
 
-  /** Sends a change, and rejects if the broker refuses it. If the broker is unavailable, it resolves and sends the change later. */
+  /**
+   * Sends a change, and rejects if the broker refuses it. If the broker is unavailable, it resolves and sends the
+   * change later.
+   */
   change(change: Change): Promise<void> {
     return new Promise((resolve, refused) => {
       this.#unsent.push({ change, refused })
@@ -66,7 +69,9 @@ export class SubscriptionSync {
     this.sendAll().catch(this.#onFailure)
   }
 
-  /** Refreshes periodically, because Apache's broker forgets subscriptions when it restarts or their lite topic expires. */
+  /**
+   * Refreshes periodically, because Apache's broker forgets subscriptions when it restarts or their lite topic expires.
+   */
   tick(): void {
     if (timers.now() - this.#syncedMs >= SYNC_INTERVAL_MS) this.refresh()
   }

@@ -96,7 +96,9 @@ export class Deliveries {
     this.#deferred.push({ ...arrival, inflate })
   }
 
-  /** Delivers the deferred responses, as far as the sink has room for them now. Returns the number of their messages. */
+  /**
+   * Delivers the deferred responses, as far as the sink has room for them now. Returns the number of their messages.
+   */
   resume(): number {
     let count = 0
     while (this.#deferred.length > 0 && this.hasRoom) {

@@ -6,7 +6,10 @@ import { TopicSource } from './topic-source.js'
 import type { Checkpoint } from './transport.js'
 import { PROXY_POLL_MS } from './transport.js'
 
-/** A topic that is popped over gRPC, through Apache's proxy. That holds every pop that finds nothing, and does not say so. */
+/**
+ * A topic that is popped over gRPC, through Apache's proxy. That holds every pop that finds nothing, and does not say
+ * so.
+ */
 export class ProxySource extends TopicSource {
   override readonly canEndPoll = false
   override readonly isBehindProxy = true

@@ -25,7 +25,9 @@ import type { Sources } from './sources.js'
 import type { Checkpoint } from './transport.js'
 import { PopTransport, Proxies } from './transport.js'
 
-/** At shutdown a long poll gets this long to return. Apache's broker does not end it, and its response may be in flight. */
+/**
+ * At shutdown a long poll gets this long to return. Apache's broker does not end it, and its response may be in flight.
+ */
 const LONG_POLL_GRACE_MS = 100
 
 /** What the application can take right now. */
@@ -44,7 +46,9 @@ export interface Sink {
   /** Absent unless several topics share the workers of a listener. */
   readonly workers?: SharedWorkers
   demand(): Demand
-  /** Removes the messages of the stale queues for which no call is waiting. Returns those that it has not handed back. */
+  /**
+   * Removes the messages of the stale queues for which no call is waiting. Returns those that it has not handed back.
+   */
   withdraw(isStale: (queue: HeldMessages) => boolean): MessageExt[]
   /** Called when every subscribed topic fails on every broker. */
   failed?(error: Error): void
@@ -64,7 +68,8 @@ interface Pending {
 }
 
 /**
- * Pops as much as its sink can take, from all its sources, and hands back what the sink does not start. It asserts that:
+ * Pops as much as its sink can take, from all its sources, and hands back what the sink does not start. It asserts
+ * that:
  *
  * - each source lists exactly its pops in flight, and only those reserve workers;
  * - a long poll begins only at a source without another pop;
@@ -157,8 +162,8 @@ export class Receiver<Kind extends Sources = Sources> implements Popping {
   }
 
   /**
-   * Sends acknowledgements and pops for the sink's demand, once all workers that finish in this event loop iteration are
-   * free.
+   * Sends acknowledgements and pops for the sink's demand, once all workers that finish in this event loop iteration
+   * are free.
    */
   readonly wake = coalesced(() => this.#poll())
 
@@ -174,7 +179,9 @@ export class Receiver<Kind extends Sources = Sources> implements Popping {
     for (const source of sources) if (source.isHeld) this.#send(source, 0, 0, this.sink.demand())
   }
 
-  /** Hands back the messages that arrived before this time and that the application has not got, unless they are kept. */
+  /**
+   * Hands back the messages that arrived before this time and that the application has not got, unless they are kept.
+   */
   releaseWaiting(beforeMs: number): void {
     const isStale = (topic: string, brokerName: string, arrivedMs: number): boolean =>
       arrivedMs < beforeMs && !this.keeps(topic, brokerName, arrivedMs)

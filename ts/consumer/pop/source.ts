@@ -78,11 +78,13 @@ export abstract class Source<Kind extends Part = Part> {
     this.#wake = wake
   }
 
-  /** Makes the request, and resolves when its messages are with the receiver's `Deliveries` and have been dealt with. */
+  /**
+   * Makes the request, and resolves when its messages are with the receiver's `Deliveries` and have been dealt with.
+   */
   abstract pop(pop: Pop): Promise<void>
   /**
-   * For how long the response to a pop is expected. Until then it reserves workers, and a shutdown waits for it. It is 0
-   * for a pop that the server may hold, and `Infinity` for one to which it has to respond.
+   * For how long the response to a pop is expected. Until then it reserves workers, and a shutdown waits for it. It is
+   * 0 for a pop that the server may hold, and `Infinity` for one to which it has to respond.
    */
   abstract expectedMs(pop: Pop): number
   /** Whether its messages wait in the member when the sink cannot take them, instead of going back to the group. */

@@ -33,8 +33,9 @@ export abstract class Sources<Kind extends Source = Source> {
   /** How much of the sink's demand one long poll asks for. */
   abstract shareOf(count: number): number
   protected abstract create(subscription: SubscriptionData, brokerName: string): Kind
-  /** These two are those of `Popping`. */
+  /** See `Popping.topicMissing`. */
   topicMissing?(topic: string): void
+  /** See `Popping.isEnabledAt`. */
   isEnabledAt?(brokerName: string): Promise<boolean>
   /** Called at each tick of the receiver. */
   tick?(): void

@@ -108,7 +108,8 @@ export class TopicSource extends Source {
     this.#countsReleases = response.countsReleases
     // The group has offsets now, so a queue without one is new.
     this.fromFirstOffset = true
-    // If the broker has kept back messages that this pop would have taken, only a long poll finds out when they are free.
+    // If the broker has kept back messages that this pop would have taken, only a long poll finds out when they are
+    // free.
     const isKeptBack = isEmpty && count > 0 && (restPriority ?? minPriority) >= minPriority
     // One message fills a poll for one message, although it may have been the only one for a while.
     this.setBacklog(hasMore && !isKeptBack && !wasHeldUnasked, restPriority)
