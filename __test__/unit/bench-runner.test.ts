@@ -78,6 +78,31 @@ test('rounds are interleaved, and only a system that restarts is stopped between
   assert.match(tablesByFigure(run.results), /send +\| +30 \| +20 \| +1\.50/)
 })
 
+test('systems alternate after each turn of a measurement, and a failure ends the turns of all', async () => {
+  const events: string[] = []
+  const systems = ['a', 'b'].map(title => ({ title, start: () => title }))
+  async function* measure(title: string, failing?: string) {
+    try {
+      for (let turn = 0; turn < (title === 'a' ? 2 : 3); turn++) {
+        if (title === failing) throw new Error('lost')
+        events.push(title)
+        yield
+      }
+      return { rate: 1 }
+    } finally {
+      events.push(`end ${title}`)
+    }
+  }
+  const run = new Run('test', new Options({ rounds: roundsOption(1) }, {}, false))
+  await run.measure({ systems, measurements: [{ name: 'read', measure }] })
+  assert.deepEqual(events.splice(0), ['a', 'b', 'a', 'b', 'end a', 'b', 'end b'])
+  assert.equal(run.results.samples.length, 2)
+
+  const failing = { name: 'read', measure: (title: string) => measure(title, 'b') }
+  await assert.rejects(run.measure({ systems, measurements: [failing] }), /lost/)
+  assert.deepEqual(events, ['a', 'end b', 'end a'])
+})
+
 test('a comparison names the rows that have lost a tenth of their rate or CPU time in most rounds', () => {
   const { results } = new Run('compare', new Options({}, {}, false))
   results.systems.push('new', 'old')

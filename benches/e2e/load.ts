@@ -186,9 +186,14 @@ export class Load implements AsyncDisposable {
     return this.process.ask('drain', { batch: 32, orderly: false, ...request })
   }
 
-  /** Reads a backlog in one of the usual ways; of Apache's Java client only. */
+  /** Takes a turn at reading a backlog in one of the usual ways; of Apache's Java client only. */
   receive(request: ReceiveRequest): Promise<Received> {
     return this.process.ask('receive', request)
+  }
+
+  /** Stops the consumer of {@link receive}. */
+  stopReceiving(): Promise<void> {
+    return this.process.ask('stopReceiving')
   }
 
   /** Times messages from their send to the listener. */

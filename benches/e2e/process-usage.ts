@@ -16,9 +16,9 @@ export function cpuSecondsOfAll(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
 }
 
-/** Seconds of CPU that the main thread of this process has used, to the nanosecond. Linux only. */
-export function mainThreadSeconds(): number {
-  const [ranNs] = readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'utf8').split(' ')
+/** Seconds of CPU that the main thread of a process has used, to the nanosecond. Linux only. */
+export function mainThreadSeconds(pid = process.pid): number {
+  const [ranNs] = readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8').split(' ')
   return Number(ranNs) / 1e9
 }
 

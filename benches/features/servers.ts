@@ -13,13 +13,19 @@ export class MeasuredBroker implements AsyncDisposable {
   private constructor(
     readonly side: Side,
     private readonly names: NativeNameServer | ApacheNameServer,
-    private readonly properties: BrokerProperties
+    private readonly properties: BrokerProperties,
+    private readonly main: string | undefined
   ) {}
 
-  /** Starts name server and broker. @param properties lines of broker.conf */
-  static async start(side: Side, properties: BrokerProperties): Promise<MeasuredBroker> {
+  /**
+   * Starts name server and broker.
+   *
+   * @param properties lines of broker.conf
+   * @param main the command line of another checkout, for our broker
+   */
+  static async start(side: Side, properties: BrokerProperties, main?: string): Promise<MeasuredBroker> {
     const names = await (side === 'ours' ? NativeNameServer : ApacheNameServer).start()
-    const broker = new MeasuredBroker(side, names, properties)
+    const broker = new MeasuredBroker(side, names, properties, main)
     await broker.start()
     return broker
   }
@@ -54,7 +60,7 @@ export class MeasuredBroker implements AsyncDisposable {
     const startedAt = performance.now()
     this.#broker =
       this.side === 'ours'
-        ? await NativeServer.start(options)
+        ? await NativeServer.start({ ...options, main: this.main })
         : await ApacheBroker.start({ ...options, heap: APACHE_BROKER_HEAP, benchmark: true })
     return performance.now() - startedAt
   }

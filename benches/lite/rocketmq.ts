@@ -1,4 +1,5 @@
-import { Admin, Producer, SendError, follow } from '../../ts/index.js'
+import type { Version } from '../e2e/compare/versions.js'
+import { loadClient } from '../e2e/real/library.js'
 import type { Side } from '../e2e/servers.js'
 import { MeasuredBroker } from '../features/servers.js'
 import type { Contender } from './contender.js'
@@ -6,10 +7,12 @@ import type { Contender } from './contender.js'
 const [PARENT, ORDINARY] = ['Sessions', 'Ordinary']
 
 /** Our client on either broker. */
-export async function startRocketMQ(side: Side): Promise<Contender> {
+export async function startRocketMQ(side: Side, { library, main }: Version): Promise<Contender> {
+  const { Admin, Producer, SendError, follow } = loadClient(library)
   const broker = await MeasuredBroker.start(
     side,
-    side === 'ours' ? {} : { enableLmq: 'true', enableMultiDispatch: 'true' }
+    side === 'ours' ? {} : { enableLmq: 'true', enableMultiDispatch: 'true' },
+    main
   )
   const namesrvAddr = broker.nameServer
   await using admin = new Admin({ namesrvAddr })

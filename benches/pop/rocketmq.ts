@@ -6,8 +6,10 @@ import { PEER_JVM_FLAGS, peerClassPath } from '../../__test__/interop/helpers/ja
 import { rawCommand } from '../../__test__/support/clients/raw-command.js'
 import { TemporaryDirectory } from '../../__test__/support/owned.js'
 import { repositoryRoot } from '../../__test__/support/repository.js'
-import { Producer, PushConsumer } from '../../ts/index.js'
+import { Producer } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import type { Version } from '../e2e/compare/versions.js'
+import { loadClient } from '../e2e/real/library.js'
 import type { BenchServer } from '../e2e/servers.js'
 import { createTopic, startApache, startNative } from '../e2e/servers.js'
 import { sendAll } from '../features/send-all.js'
@@ -26,8 +28,9 @@ async function fill(server: BenchServer, { jobs, bodyBytes }: Workload): Promise
   return namesrvAddr
 }
 
-export async function ourPair(workload: Workload): Promise<Contender> {
-  const server = await startNative()
+export async function ourPair({ library, main }: Version, workload: Workload): Promise<Contender> {
+  const { PushConsumer } = loadClient(library)
+  const server = await startNative({}, main)
   const namesrvAddr = await fill(server, workload)
   let groups = 0
   return {

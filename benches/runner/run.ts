@@ -5,7 +5,8 @@ import type { Options } from './options.js'
 import { stopAll } from './owned.js'
 import { whilePaused } from './paused.js'
 import { progress } from './progress.js'
-import type { Figures, Results, Series, System } from './scenario.js'
+import type { Figures, Measurement, Results, Series, System } from './scenario.js'
+import { turnsOf } from './turns.js'
 import { type Window, warmUntilSteady } from './warm-up.js'
 
 const WINDOW_SECONDS = 2
@@ -63,11 +64,32 @@ export class Run<Value = Figures> {
     const running = new Map<System<Started>, Started>()
     const ownedBySeries: AsyncDisposable[] = []
     const ownedByRound: AsyncDisposable[] = []
+    /** What the last turn of each system has yielded. */
+    const waitingPids = new Map<System<Started>, readonly number[]>()
     const alone = <T>(system: System<Started>, work: () => Promise<T>): Promise<T> => {
+      waitingPids.delete(system)
       const others = [...running].filter(([other]) => other !== system)
       const pids = new Set(others.flatMap(([other, started]) => other.pausedPids?.(started) ?? []))
+      for (const pid of [...waitingPids.values()].flat()) pids.add(pid)
       for (const pid of system.sharedPids?.() ?? []) pids.delete(pid)
       return whilePaused(pids, work)
+    }
+    const interleave = async (round: number, { name, measure }: Measurement<Started, Value>): Promise<void> => {
+      await using stack = new AsyncDisposableStack()
+      const open = new Map(systems.map(system => [system, stack.use(turnsOf(() => measure(running.get(system)!)))]))
+      while (open.size > 0) {
+        for (const [system, turns] of open) {
+          const { done, value } = await alone(system, () => turns.next())
+          if (!done) {
+            waitingPids.set(system, value ?? [])
+            continue
+          }
+          open.delete(system)
+          if (value === undefined) continue
+          this.results.samples.push({ round, measurement: name, system: system.title, value })
+          progress(`round ${round} of ${lastRound}, ${name}, ${system.title}: ${headline(value)}`)
+        }
+      }
     }
     this.results.systems.push(...systems.map(({ title }) => title).filter(each => !this.results.systems.includes(each)))
 
@@ -80,14 +102,7 @@ export class Run<Value = Figures> {
           const owned = system.restarts ? ownedByRound : ownedBySeries
           running.set(system, await alone(system, async () => system.start(owned)))
         }
-        for (const { name, measure } of measurements) {
-          for (const system of systems) {
-            const value = await alone(system, () => measure(running.get(system)!))
-            if (value === undefined) continue
-            this.results.samples.push({ round, measurement: name, system: system.title, value })
-            progress(`round ${round} of ${lastRound}, ${name}, ${system.title}: ${headline(value)}`)
-          }
-        }
+        for (const measurement of measurements) await interleave(round, measurement)
         await stopAll(ownedByRound)
         for (const system of systems) if (system.restarts) running.delete(system)
       }

@@ -1,6 +1,7 @@
 /** What a scenario declares, and what a run of it yields. */
 import type { OptionTable, OptionValues } from './options.js'
 import type { Run } from './run.js'
+import type { Turns } from './turns.js'
 
 /** The numbers of one measurement. Each name includes its unit, and is the label in a table. */
 export type Figures = Readonly<Record<string, number | undefined>>
@@ -22,10 +23,10 @@ export interface System<Started> {
 export interface Measurement<Started, Value = Figures> {
   readonly name: string
   /** Resolves with undefined if the system has nothing like it. */
-  measure(started: Started): Promise<Value | undefined>
+  measure(started: Started): Promise<Value | undefined> | Turns<Value | undefined>
 }
 
-/** Each round takes each measurement on one system after the other. */
+/** Each round takes each measurement on one system after the other, or each of its turns if it has some. */
 export interface Series<Started, Value = Figures> {
   readonly systems: readonly System<Started>[]
   readonly measurements: readonly Measurement<Started, Value>[]

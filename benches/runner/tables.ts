@@ -17,7 +17,7 @@ export function medianOf(results: Results, measurement: string, system: string, 
   return median(valuesOf(results, measurement, system).flatMap(figures => figures[label] ?? []))
 }
 
-function labelsOf(samples: Results['samples']): string[] {
+export function labelsOf(samples: Results['samples']): string[] {
   return [...new Set(samples.flatMap(({ value }) => Object.keys(value)))]
 }
 
@@ -53,9 +53,12 @@ function table(results: Results, title: string, rows: readonly Row[]): string {
   return markdownTable(hasRatio ? [title, ...systems, 'ratio'] : [title, ...systems], rows.map(cellsOf))
 }
 
-/** A table for each figure, with a row for each measurement. */
+/** A table for each figure, with a row for each measurement that has it. */
 export function tablesByFigure(results: Results): string {
-  const rowsOf = (label: string) => measurementsOf(results).map(name => ({ title: name, measurement: name, label }))
+  const rowsOf = (label: string) => {
+    const samples = results.samples.filter(({ value }) => label in value)
+    return measurementsOf({ ...results, samples }).map(name => ({ title: name, measurement: name, label }))
+  }
   return labelsOf(results.samples)
     .map(label => table(results, label, rowsOf(label)))
     .join('\n')

@@ -1,6 +1,4 @@
 /** The headline rows of `real` and the options of a send, for the working tree and for another commit. */
-import { join } from 'node:path'
-import { repositoryRoot } from '../../../__test__/support/repository.js'
 import { roundsOption, secondsOption, warmupOption } from '../../runner/options.js'
 import { ROWS_OPTION, chooseRows } from '../../runner/rows.js'
 import type { Run } from '../../runner/run.js'
@@ -11,8 +9,8 @@ import { type Started, figuresOfRow, warmUp } from '../real/measure.js'
 import { AUTO_BATCH, EVENT, FEW_KEYS, MANY_IN_FLIGHT, ROWS, type Row } from '../real/rows.js'
 import { APACHE, type Installed, withOurClient } from '../real/systems.js'
 import { type BenchServer, startApache, startNative } from '../servers.js'
-import { type Checkout, checkoutOf } from './checkout.js'
-import { lossesOf } from './losses.js'
+import type { Checkout } from './checkout.js'
+import { type Version, besideCommit } from './versions.js'
 
 const OWN_ROWS = [EVENT, MANY_IN_FLIGHT, ...chooseRows(ROWS, 'API;OpenTelemetry;8 KiB')]
 const APACHE_ROWS = [EVENT, FEW_KEYS, AUTO_BATCH].map(row => Object.assign({}, row, { name: `Apache: ${row.name}` }))
@@ -30,11 +28,11 @@ function measure(run: Run, systems: readonly System<Started>[], rows: readonly R
   return run.measure({ systems, measurements })
 }
 
-function onOwnBrokers(run: Run, checkouts: readonly Checkout[], rows: readonly Row[]): Promise<void> {
+function onOwnBrokers(run: Run, checkouts: readonly (Checkout & Version)[], rows: readonly Row[]): Promise<void> {
   const systems = checkouts.map((checkout): System<Started> => ({
     title: checkout.title,
     async start(owned) {
-      const broker = await startNative({}, join(checkout.root, 'dist', 'cli', 'main.js'))
+      const broker = await startNative({}, checkout.main)
       owned.push(broker)
       return withClientOf(checkout, 'native', broker)
     },
@@ -60,18 +58,12 @@ async function onApache(run: Run, checkouts: readonly Checkout[], rows: readonly
 
 async function compareVersions(run: Run): Promise<void> {
   const rows = chooseRows([...OWN_ROWS, ...APACHE_ROWS], run.options.text('rows'))
-  const checkouts = [{ title: 'working tree', root: repositoryRoot() }, checkoutOf(run.options.text('commit'))]
   const ownRows = rows.filter(row => OWN_ROWS.includes(row))
   const apacheRows = rows.filter(row => APACHE_ROWS.includes(row))
-  try {
+  await besideCommit(run, async checkouts => {
     if (ownRows.length > 0) await onOwnBrokers(run, checkouts, ownRows)
     if (apacheRows.length > 0) await onApache(run, checkouts, apacheRows)
-  } finally {
-    for (const loss of lossesOf(run.results)) {
-      run.note(`LOST: ${loss}`)
-      process.exitCode = 1
-    }
-  }
+  })
 }
 
 export const compare: Scenario = {

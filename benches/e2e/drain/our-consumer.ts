@@ -1,12 +1,6 @@
-/** Our consumers, with default options unless a row names one. Argument: NAME_SERVER. */
-import {
-  LitePullConsumer,
-  type MessageExt,
-  PushConsumer,
-  type PushConsumerOptions,
-  defineTopic,
-  jsonSerializer
-} from '../../../ts/index.js'
+/** Our consumers, with default options unless a row names one. Arguments: LIBRARY NAME_SERVER. */
+import type { MessageExt, PushConsumerOptions, PushConsumer as Push } from '../../../ts/index.js'
+import { loadClient } from '../real/library.js'
 import { TAGS, bodiesOf, requestFor } from '../real/messages.js'
 import { EVENT } from '../real/rows.js'
 import { type Meter, serveConsumer } from './meter.js'
@@ -16,14 +10,15 @@ interface Order {
   readonly id: string
 }
 
-const [namesrvAddr = ''] = process.argv.slice(2)
+const [library = '', namesrvAddr = ''] = process.argv.slice(2)
+const { LitePullConsumer, PushConsumer, defineTopic, jsonSerializer } = loadClient(library)
 
 const forEachTag = <T>(value: T): Record<string, T> => Object.fromEntries(TAGS.map(tag => [tag, value]))
 
 function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () => Promise<void>> {
   const settings = { namesrvAddr, consumerGroup: group, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
   const plain = (message: MessageExt) => meter.count(message.bodyLength)
-  function push(subscribe: (consumer: PushConsumer) => void, options: Partial<PushConsumerOptions> = {}) {
+  function push(subscribe: (consumer: Push) => void, options: Partial<PushConsumerOptions> = {}) {
     const consumer = new PushConsumer({ ...settings, ...options })
     subscribe(consumer)
     return consumer.start()
@@ -34,7 +29,7 @@ function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () 
   return {
     async parse() {
       const bodyOf = bodiesOf(requestFor(EVENT))
-      for (let n = 0; !meter.isDone; n++) meter.count((JSON.parse(bodyOf(n).toString()) as Order).id)
+      for (let n = 0; ; n++) meter.count((JSON.parse(bodyOf(n).toString()) as Order).id)
     },
     handler: () => handle(plain),
     fields: () =>
@@ -51,7 +46,7 @@ function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () 
     orderly: () => push(consumer => consumer.subscribe(topic, '*', plain, { orderly: 'orderingKey' })),
     async traced() {
       const { traceSampled } = await import('../real/sampled-tracing.js')
-      traceSampled(0.01)
+      traceSampled(0.01, library)
       await handle(plain)
     },
     async loop() {
@@ -69,6 +64,15 @@ function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () 
           })
         },
         { consumeMessageBatchMaxSize: 32 }
+      ),
+    batchHandler: () =>
+      push(consumer =>
+        consumer.subscribe(topic, '*', {
+          maxMessages: 500,
+          batch(messages) {
+            for (const message of messages) meter.count(message.json<Order>().id)
+          }
+        })
       ),
     pop: () => handle(plain, { consumeMode: 'POP' })
   }

@@ -5,6 +5,7 @@ import { LineProcess } from '../../../__test__/support/line-process.js'
 import { installPackages } from '../../install-packages.js'
 import { natsServer } from '../../install-programs.js'
 import { startJetStreamServer } from '../../workloads/systems.js'
+import { OURS, type Version } from '../compare/versions.js'
 import { Load } from '../load.js'
 import { NATS_CLIENT } from '../node-clients/systems.js'
 import { installKafka, installNodeClient, startKafka } from '../real/kafka.js'
@@ -23,12 +24,19 @@ export const TITLES = {
 
 export type SystemName = keyof typeof TITLES
 
+/** A consumer that works only during its turns. */
+interface Consumer extends AsyncDisposable {
+  readonly pid: number
+  readonly isNode: boolean
+  receive(request: ReceiveRequest): Promise<Received>
+}
+
 /** A running server that has the backlog. */
 export interface Filled {
   readonly serverPids: readonly number[]
   /** Those that are stopped while another system is measured. */
   readonly pausedPids: readonly number[]
-  receive(request: ReceiveRequest): Promise<Received>
+  startConsumer(): Promise<Consumer>
 }
 
 export interface Installed {
@@ -66,11 +74,29 @@ async function fillBroker(server: BenchServer, backlog: number, owned: AsyncDisp
 
 /** In Node.js each measurement gets a new process: tracing is global, and V8 optimizes for what it has seen. */
 function withNodeConsumer(serverPids: readonly number[], program: string, args: string[]): Filled {
-  async function receive(request: ReceiveRequest): Promise<Received> {
-    await using consumer = new LineProcess(program, process.execPath, [join(__dirname, program), ...args])
-    return await consumer.ask('receive', request)
+  async function startConsumer(): Promise<Consumer> {
+    const consumer = new LineProcess(program, process.execPath, [join(__dirname, program), ...args])
+    return {
+      pid: consumer.pid,
+      isNode: true,
+      receive: request => consumer.ask('receive', request),
+      [Symbol.asyncDispose]: () => consumer[Symbol.asyncDispose]()
+    }
   }
-  return { serverPids, pausedPids: serverPids, receive }
+  return { serverPids, pausedPids: serverPids, startConsumer }
+}
+
+export function ourPair({ library, main }: Version): Installed {
+  return {
+    versions: `the broker on ${NODE}`,
+    needsWarmUp: false,
+    ways: Object.keys(WAYS) as Way[],
+    async start(backlog, owned) {
+      const server = await startNative({}, main)
+      const nameServer = await fillBroker(server, backlog, owned)
+      return withNodeConsumer(server.pids, 'our-consumer.js', [library, nameServer])
+    }
+  }
 }
 
 async function startApachesPair(backlog: number, owned: AsyncDisposable[]): Promise<Filled> {
@@ -78,22 +104,21 @@ async function startApachesPair(backlog: number, owned: AsyncDisposable[]): Prom
   // One JVM serves all measurements, so that it stays warm.
   const load = await Load.start('apache', await fillBroker(server, backlog, owned), REAL_TOPIC, 1)
   owned.push(load)
-  const receive = (request: ReceiveRequest) => untilRouted(server, REAL_TOPIC).then(() => load.receive(request))
-  return { serverPids: server.pids, pausedPids: [...server.pids, ...load.pids], receive }
+  async function startConsumer(): Promise<Consumer> {
+    await untilRouted(server, REAL_TOPIC)
+    return {
+      pid: load.pids[0]!,
+      isNode: false,
+      receive: request => load.receive(request),
+      [Symbol.asyncDispose]: () => load.stopReceiving()
+    }
+  }
+  return { serverPids: server.pids, pausedPids: [...server.pids, ...load.pids], startConsumer }
 }
 
 /** Each installs what its system needs, or rejects. */
 export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
-  ours: async () => ({
-    versions: `the broker on ${NODE}`,
-    needsWarmUp: false,
-    ways: Object.keys(WAYS) as Way[],
-    async start(backlog, owned) {
-      const server = await startNative()
-      const nameServer = await fillBroker(server, backlog, owned)
-      return withNodeConsumer(server.pids, 'our-consumer.js', [nameServer])
-    }
-  }),
+  ours: async () => ourPair(OURS),
 
   async kafka() {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]

@@ -15,29 +15,25 @@ export const WAYS = {
   traced: 'OpenTelemetry, sampling 1 %',
   loop: 'a for await loop',
   batch: 'a listener of 32 messages',
+  batchHandler: 'a batch handler of 500 parses the JSON',
   pop: 'POP with 20 workers'
 } as const
 
 export type Way = keyof typeof WAYS
 
+/** A turn of a consumer. The first one starts it. */
 export interface ReceiveRequest {
   readonly way: Way
   readonly topic: string
   /** One that nobody used before. */
   readonly group: string
-  /** The number of messages in the topic. */
-  readonly backlog: number
-  /** The measurement ends after this time, or shortly before the backlog does. */
+  /** The turn ends after this many messages, or after this time. */
+  readonly messages: number
   readonly seconds: number
-  readonly serverPids: readonly number[]
 }
 
-/** What happened during the measurement. The times of clients and servers are CPU times. */
+/** What happened in a turn. */
 export interface Received {
   readonly messages: number
   readonly seconds: number
-  readonly clientSeconds: number
-  readonly serverSeconds: number
-  /** Of clients in Node.js only. */
-  readonly mainThreadSeconds?: number
 }

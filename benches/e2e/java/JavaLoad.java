@@ -15,8 +15,8 @@ import org.apache.rocketmq.remoting.protocol.SerializeType;
 
 /**
  * Apache's client as a load; load-client.ts is the same for ours. One JSON request a line on stdin, {"id": n, "op":
- * "send" | "fill" | "drain" | "receive" | "arrivals" | "prepare" | "saturate" | "follow" | "followed", ...}, one JSON
- * answer a line on stdout. Requests run one after another. The program ends when stdin does.
+ * "send" | "fill" | "drain" | "receive" | "stopReceiving" | "arrivals" | "prepare" | "saturate" | "follow" |
+ * "followed", ...}, one JSON answer a line on stdout. Requests run one after another. The program ends when stdin does.
  * Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 public final class JavaLoad {
@@ -63,6 +63,9 @@ public final class JavaLoad {
                 return LoadConsumer.drain(nameServer, request);
             case "receive":
                 return LoadConsumer.receive(nameServer, request);
+            case "stopReceiving":
+                LoadConsumer.stopReceiving();
+                return new JSONObject();
             case "arrivals":
                 return Arrivals.measure(nameServer, request);
             case "prepare":

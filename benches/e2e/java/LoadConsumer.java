@@ -18,6 +18,9 @@ import org.apache.rocketmq.remoting.RPCHook;
 
 /** Reads with a push consumer. */
 final class LoadConsumer {
+    private static DefaultMQPushConsumer receiving;
+    private static ReceiveMeter receivingMeter;
+
     private LoadConsumer() {
     }
 
@@ -44,8 +47,27 @@ final class LoadConsumer {
         consumer.start();
     }
 
-    /** Reads a backlog in a way of drain/ways.ts, with pulls as large as those of our client. */
+    /** Takes a turn at reading a backlog in a way of drain/ways.ts. */
     static JSONObject receive(String nameServer, JSONObject request) throws Exception {
+        if (receiving == null) {
+            receivingMeter = new ReceiveMeter();
+            receiving = startReceiving(nameServer, request, receivingMeter);
+        }
+        return receivingMeter.takeTurn(request);
+    }
+
+    static void stopReceiving() {
+        if (receiving == null) {
+            return;
+        }
+        receivingMeter.end();
+        receiving.shutdown();
+        receiving = null;
+    }
+
+    /** Its pulls are as large as our client's. */
+    private static DefaultMQPushConsumer startReceiving(String nameServer, JSONObject request, ReceiveMeter meter)
+        throws Exception {
         String way = request.getString("way");
         Predicate<MessageExt> read = switch (way) {
             case "fields" -> message -> message.getMsgId() != null && message.getTags() != null
@@ -53,7 +75,6 @@ final class LoadConsumer {
             case "json", "awaited" -> message -> JSON.parseObject(message.getBody()).containsKey("id");
             default -> message -> message.getBody().length > 0;
         };
-        ReceiveMeter meter = new ReceiveMeter(request);
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(request.getString("group"));
         consumer.setNamesrvAddr(nameServer);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
@@ -67,11 +88,7 @@ final class LoadConsumer {
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
-        try {
-            return meter.result.get(120, TimeUnit.SECONDS);
-        } finally {
-            consumer.shutdown();
-        }
+        return consumer;
     }
 
     /** Reads count messages as a new group and times from the first message to the last. */

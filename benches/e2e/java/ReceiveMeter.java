@@ -1,71 +1,70 @@
 import com.alibaba.fastjson2.JSONObject;
-import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
-/** Measures a consumer from inside its process, by the rules of drain/meter.ts. */
+/** Cuts the work of a consumer into turns, from inside its process, by the rules of drain/meter.ts. */
 final class ReceiveMeter {
     private static final int CLOCK_EVERY = 512;
-    private static final double LEAD_IN_SECONDS = 1;
-    private static final double LEAD_IN_SHARE = 0.25;
-    private static final double MEASURED_SHARE = 0.95;
 
-    private record Totals(long messages, double seconds, double clientSeconds, double serverSeconds) {
+    private static final class Turn {
+        final CompletableFuture<JSONObject> result = new CompletableFuture<>();
+        /** The consumer's threads wait for it when this turn is over. It is null after the last turn. */
+        final CompletableFuture<Turn> next = new CompletableFuture<>();
+        final AtomicLong messages = new AtomicLong();
+        long maxMessages;
+        double maxSeconds;
+        volatile long startNanos;
     }
 
-    final CompletableFuture<JSONObject> result = new CompletableFuture<>();
-    private final AtomicLong messages = new AtomicLong();
-    private final long backlog;
-    private final double seconds;
-    private final List<Long> serverPids;
-    private Double firstAt;
-    private Totals before;
+    private volatile Turn turn = new Turn();
 
-    ReceiveMeter(JSONObject request) {
-        backlog = request.getLongValue("backlog");
-        seconds = request.getDoubleValue("seconds");
-        serverPids = request.getList("serverPids", Long.class);
+    ReceiveMeter() {
+        turn.result.complete(null);
+    }
+
+    /** Lets the consumer work until it reaches a limit of the request. */
+    JSONObject takeTurn(JSONObject request) throws Exception {
+        Turn next = new Turn();
+        next.maxMessages = request.getLongValue("messages");
+        next.maxSeconds = request.getDoubleValue("seconds");
+        advance(next);
+        return next.result.get(120, TimeUnit.SECONDS);
+    }
+
+    /** Lets the consumer's threads go. */
+    void end() {
+        advance(null);
+    }
+
+    private void advance(Turn next) {
+        Turn ended = turn;
+        turn = next;
+        ended.next.complete(next);
     }
 
     /** Counts a message, of which the handler has read what was sent or has not. */
     void count(boolean isWhole) {
+        Turn current = turn;
+        while (current != null && current.result.isDone()) {
+            current = current.next.join();
+        }
+        if (current == null) {
+            return;
+        }
         if (!isWhole) {
-            result.completeExceptionally(new IllegalStateException("a message lacks what was sent"));
+            current.result.completeExceptionally(new IllegalStateException("a message lacks what was sent"));
         }
-        if (messages.incrementAndGet() % CLOCK_EVERY == 0 && !result.isDone()) {
-            check();
+        if (current.startNanos == 0) {
+            current.startNanos = System.nanoTime();
         }
-    }
-
-    private synchronized void check() {
-        double now = System.nanoTime() / 1e9;
-        if (firstAt == null) {
-            firstAt = now;
-        }
-        if (before == null) {
-            if (now - firstAt >= LEAD_IN_SECONDS || messages.get() >= backlog * LEAD_IN_SHARE) {
-                before = totals(now);
-            }
+        long messages = current.messages.incrementAndGet();
+        if (messages % CLOCK_EVERY != 0 && messages < current.maxMessages) {
             return;
         }
-        if (now - before.seconds < seconds && messages.get() < backlog * MEASURED_SHARE) {
-            return;
+        double seconds = (System.nanoTime() - current.startNanos) / 1e9;
+        if (seconds >= current.maxSeconds || messages >= current.maxMessages) {
+            current.result.complete(JSONObject.of("messages", messages, "seconds", seconds));
         }
-        Totals after = totals(now);
-        JSONObject received = new JSONObject();
-        received.put("messages", after.messages - before.messages);
-        received.put("seconds", after.seconds - before.seconds);
-        received.put("clientSeconds", after.clientSeconds - before.clientSeconds);
-        received.put("serverSeconds", after.serverSeconds - before.serverSeconds);
-        result.complete(received);
-    }
-
-    private Totals totals(double now) {
-        double server = serverPids.stream().mapToDouble(pid -> cpuSeconds(ProcessHandle.of(pid).orElseThrow())).sum();
-        return new Totals(messages.get(), now, cpuSeconds(ProcessHandle.current()), server);
-    }
-
-    private static double cpuSeconds(ProcessHandle process) {
-        return process.info().totalCpuDuration().orElseThrow().toNanos() / 1e9;
     }
 }
