@@ -67,8 +67,11 @@ export declare class NativeChannels {
    * that much room.
    */
   fetch(into: Uint8Array): number
-  /** The body that a completion named; `null` when it was taken already. */
-  takeBody(index: number): Buffer | null
+  /**
+   * The body that a completion named; `null` when it was taken already. It is a `SharedArrayBuffer` if all of those
+   * from the addon then have at most `shared_limit_bytes`.
+   */
+  takeBody(index: number, sharedLimitBytes?: number | undefined | null): Buffer | SharedArrayBuffer | null
   /**
    * Fails what waits and closes every connection; the failures can be fetched afterwards. `wake` is not called any more
    * and can be collected.

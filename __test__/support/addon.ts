@@ -10,6 +10,8 @@ export const ADDON = createRequire(LOADER)(LOADER) as {
   /** Absent in the optimized addon. */
   injectPanic?: (place: string) => void
   waitingBodies(): number
+  /** Of the chunks in shared buffers that V8 has not freed yet, in any thread of this process. */
+  sharedBytes(): number
 }
 
 /** How many chunks of pulled records, and other bodies of responses, wait in the addon for any client of this process. */

@@ -67,16 +67,17 @@ async function measureKinds(run: Run, kinds: readonly Kind[]): Promise<void> {
   })
 }
 
+function kindOfVersion(version: Version): Kind {
+  return { title: version.title, start: () => startRocketMQ('ours', version) }
+}
+
+function kindOfName(name: Name): Kind {
+  return { title: name, start: () => (name === 'nats' ? startJetStream() : startRocketMQ(name, OURS)) }
+}
+
 async function compare(run: Run): Promise<void> {
-  if (hasCommit(run)) {
-    const kindOf = (version: Version) => ({ title: version.title, start: () => startRocketMQ('ours', version) })
-    return besideCommit(run, versions => measureKinds(run, versions.map(kindOf)))
-  }
-  const kindOf = (name: Name) => ({
-    title: name,
-    start: () => (name === 'nats' ? startJetStream() : startRocketMQ(name, OURS))
-  })
-  await measureKinds(run, (await chosenSystems(run)).map(kindOf))
+  if (hasCommit(run)) return besideCommit(run, versions => measureKinds(run, versions.map(kindOfVersion)))
+  await measureKinds(run, (await chosenSystems(run)).map(kindOfName))
 }
 
 export const lite: Scenario = {

@@ -1,6 +1,6 @@
 // The global is a getter, which every read of a body would call.
 import { Buffer } from 'node:buffer'
-import { type InspectOptions, inspect } from 'node:util'
+import { type InspectOptions, inspect, types } from 'node:util'
 import Long from 'long'
 import { ProtocolError } from '../errors.js'
 import { type MessageFailure, decodeFailure, encodeFailure } from './failure.js'
@@ -346,9 +346,7 @@ export class MessageExt {
 
   /** Returns a copy that does not share the received buffer. */
   clone(): MessageExt {
-    const copy = new MessageExt(Buffer.from(this.#buffer.subarray(this.#start, this.#start + this.storeSize)), 0, {
-      ...this.#from
-    })
+    const copy = new MessageExt(copyOf(bufferOf(this.#view, this.#start, this.storeSize)), 0, { ...this.#from })
     // The application may have changed its copy of the body.
     this.#body?.copy(copy.#buffer, copy.#bodyLengthAt + 4)
     copy.#redeliveries = this.#redeliveries
@@ -518,14 +516,19 @@ function bufferOf(view: DataView, at: number, length: number): Buffer {
   return new BufferOf(view.buffer, view.byteOffset + at, length)
 }
 
-/** A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of that memory. */
+/**
+ * A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of that
+ * memory. A view of shared memory is always copied, because many of Node's APIs refuse it.
+ */
 export function withoutNeighbours(view: Buffer): Buffer {
-  return 2 * view.length > view.buffer.byteLength ? view : copyOf(view)
+  const memory = view.buffer
+  return 2 * view.length > memory.byteLength && !types.isSharedArrayBuffer(memory) ? view : copyOf(view)
 }
 
 function copyOf(view: Buffer): Buffer {
   const copy = Buffer.allocUnsafe(view.length)
-  copy.set(view)
+  // `set()` would read shared memory byte by byte.
+  view.copy(copy)
   return copy
 }
 

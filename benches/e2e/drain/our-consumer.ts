@@ -65,15 +65,14 @@ function waysOf({ topic, group }: ReceiveRequest, meter: Meter): Record<Way, () 
         },
         { consumeMessageBatchMaxSize: 32 }
       ),
-    batchHandler: () =>
-      push(consumer =>
-        consumer.subscribe(topic, '*', {
-          maxMessages: 500,
-          batch(messages) {
-            for (const message of messages) meter.count(message.json<Order>().id)
-          }
-        })
-      ),
+    batchHandler() {
+      const consumer = new PushConsumer({ ...settings, deserializer: jsonSerializer<Order>() })
+      const handler = (messages: readonly { value: Order }[]) => {
+        for (const { value } of messages) meter.count(value.id)
+      }
+      consumer.subscribeBatches(topic, '*', handler, { maxMessages: 500, maxWaitMs: 0 })
+      return consumer.start()
+    },
     pop: () => handle(plain, { consumeMode: 'POP' })
   }
 }

@@ -27,6 +27,7 @@ use crate::compression_threads::CompressionThreads;
 use crate::failure::invalid;
 use crate::guard::guard_finalizer;
 use crate::sends::NativeSendTemplate;
+use crate::shared_buffers::MaybeShared;
 use crate::submission::{Envelope, NONE};
 use crate::threads::SharedThreads;
 
@@ -299,10 +300,12 @@ impl NativeChannels {
         Ok(u32::try_from(completions.fetch(into)).unwrap_or(NONE))
     }
 
-    /// The body that a completion named; `null` when it was taken already.
-    #[napi(catch_unwind)]
-    pub fn take_body(&self, index: u32) -> Option<Buffer> {
-        self.handler.completions.lock().take_body(index).map(Buffer::from)
+    /// The body that a completion named; `null` when it was taken already. It is a `SharedArrayBuffer` if all of those
+    /// from the addon then have at most `shared_limit_bytes`.
+    #[napi(catch_unwind, ts_return_type = "Buffer | SharedArrayBuffer | null")]
+    pub fn take_body(&self, index: u32, shared_limit_bytes: Option<u32>) -> Option<MaybeShared> {
+        let bytes = self.handler.completions.lock().take_body(index)?;
+        Some(MaybeShared { bytes, limit_bytes: shared_limit_bytes.unwrap_or_default() as usize })
     }
 
     /// Fails what waits and closes every connection; the failures can be fetched afterwards. `wake` is not called any more

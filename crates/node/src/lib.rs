@@ -27,6 +27,7 @@ mod sends;
 mod server;
 mod server_settings;
 mod server_start;
+mod shared_buffers;
 mod store;
 mod store_inspect;
 mod store_put;
