@@ -2,9 +2,7 @@ import type { DatabaseSync } from 'node:sqlite'
 import { type MessageQueue, PushConsumer, type StoredOffset } from 'rocketmq-native'
 import { Readings } from './readings.mjs'
 
-type Queue = Pick<MessageQueue, 'topic' | 'brokerName' | 'queueId'>
-
-const keyOf = ({ topic, brokerName, queueId }: Queue): string => `${topic} ${brokerName} ${queueId}`
+const keyOf = ({ topic, brokerName, queueId }: MessageQueue): string => `${topic} ${brokerName} ${queueId}`
 
 /** Writes each reading into the database exactly once, although its table has no unique key. */
 export async function startSink(namesrvAddr: string, db: DatabaseSync): Promise<PushConsumer> {
@@ -18,7 +16,7 @@ export async function startSink(namesrvAddr: string, db: DatabaseSync): Promise<
     'insert into offsets values (?, ?) on conflict do update set next = max(next, excluded.next)'
   )
 
-  const readOffset = (queue: Queue) =>
+  const readOffset = (queue: MessageQueue) =>
     selectOffset.get(keyOf(queue))?.['next'] as number | undefined
   function persist(offsets: readonly StoredOffset[]): void {
     for (const { messageQueue, offset } of offsets) raiseOffset.run(keyOf(messageQueue), offset.toNumber())
@@ -33,11 +31,11 @@ export async function startSink(namesrvAddr: string, db: DatabaseSync): Promise<
   consumer.subscribeBatches(
     Readings,
     '*',
-    (messages, { offsets }) => {
+    (messages, { offsets, queueOf }) => {
       db.exec('begin immediate')
       try {
         // A member that was frozen may have lost its queue to another one, which has written these rows since.
-        const unwritten = messages.filter(message => message.queueOffset.gte(readOffset(message) ?? 0))
+        const unwritten = messages.filter(message => message.queueOffset.gte(readOffset(queueOf(message)) ?? 0))
         for (const { value } of unwritten) insert.run(value.id, value.celsius)
         persist(offsets())
         db.exec('commit')

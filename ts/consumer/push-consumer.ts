@@ -12,7 +12,7 @@ import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-
 import { Membership } from './member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
 import type { BatchContext } from './listener/batch-context.js'
-import type { BatchLimits } from './listener/batch-rules.js'
+import type { BatchFilter, BatchMessage, BatchOptions } from './listener/batch-types.js'
 import { CallGate, definePaused } from './listener/call-gate.js'
 import { pullKind } from './listener/kinds.js'
 import type { AnyListener, SchemaHandler, TagHandlers, TopicHandlers } from './listener/handlers.js'
@@ -73,9 +73,6 @@ type Resembled<Topic extends AnyTopic, Keys extends string, Second, Third, Fourt
           options?: PartialOption & Partial<OrderlyOptions<FallbackMessage<Topic>>>
         ]
 type SelectedTag<Topic extends AnyTopic, Filter> = Filter extends TagOf<Topic> ? Filter : TagOf<Topic>
-
-/** The options of `subscribeBatches()`. */
-export type BatchOptions<Message extends MessageExt = MessageExt> = BatchLimits & Partial<OrderlyOptions<Message>>
 
 /**
  * Receives messages as a member of a consumer group, and passes them to a listener
@@ -328,17 +325,12 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @throws InvalidArgumentError if the topic, the filter, the handler or the schema is invalid
    * @throws ConfigError if an option is invalid, or the consumer is running and its handlers have another `orderly`
    */
-  subscribeBatches<Own = Value>(
-    topic: string,
-    expression: Expression,
-    handler: (messages: Received<NoInfer<Own>>[], context: BatchContext) => unknown,
-    options?: BatchOptions<Received<NoInfer<Own>>> & Partial<Pick<SchemaHandler<Own, never>, 'schema'>>
-  ): void
-  subscribeBatches<Topic extends AnyTopic, Tag extends TagOf<Topic> = TagOf<Topic>>(
+  subscribeBatches<Topic extends string | AnyTopic, const Filter extends BatchFilter<Topic>, Own = Value>(
     topic: Topic,
-    filter: TagFilter<Tag>,
-    handler: (messages: TopicMessage<Topic, Tag>[], context: BatchContext) => unknown,
-    options?: BatchOptions<TopicMessage<Topic, Tag>>
+    filter: Filter,
+    handler: (messages: BatchMessage<Topic, Filter, NoInfer<Own>>[], context: BatchContext) => unknown,
+    options?: BatchOptions<BatchMessage<Topic, Filter, NoInfer<Own>>> &
+      Partial<Pick<SchemaHandler<Own, never>, 'schema'>>
   ): void
   subscribeBatches(topic: string | TopicDefinition, filter: Expression, handler: unknown, options?: object): void {
     const { handlers, orderly } = parseBatchHandler(nameOf(topic), handler, options)

@@ -6,7 +6,7 @@ import { PushConsumer, defineTopic, jsonSerializer, startServer } from '../../..
 import { allow } from '../../support/background-errors.js'
 import { batchHandlers } from '../../support/checks/batches.js'
 import { gateway, numbered, startProducer } from '../../support/clients/clients.js'
-import { LONG_MS, newPullConsumer, textsOf, topicWith } from '../../support/clients/pulling.js'
+import { LONG_MS, newPullConsumer, take, textsOf, topicWith } from '../../support/clients/pulling.js'
 import { until } from '../../support/until.js'
 
 let server: Server
@@ -148,6 +148,62 @@ describe('a batch', { concurrency: true }, () => {
     assert.throws(offsets, /no offsets in POP mode/)
   })
 
+  it('tells the queue of a retry, whose offset is not one of its topic', async () => {
+    await topicWith(producer, 'Retried', 1, ['a'])
+    const topics: string[] = []
+    await using consumer = newConsumer('Retried', { retry: { backoff: 10 }, onError: allow(/has failed the message/) })
+    consumer.subscribeBatches('Retried', '*', ([message], { fail, queueOf }) => {
+      if (topics.push(queueOf(message!).topic) === 1) fail(message!)
+    })
+    await consumer.start()
+    await until('the retry has come', () => topics.length === 2)
+    assert.deepEqual(topics, ['Retried', '%RETRY%Retried'])
+  })
+
+  it('gives a message a call of its own if it is the only one that a throw fails', async () => {
+    await topicWith(producer, 'Remaining', 1, ['bad', 'good'])
+    const batches: string[] = []
+    await using consumer = newConsumer('Remaining', { retry: { attempts: 1 }, onError: allow(/bad row/) })
+    const handler = (messages: MessageExt[], { fail }: BatchContext): void => {
+      if (batches.push(textsOf(messages).join()) > 1) return
+      fail(messages[0]!, new Error('bad row'))
+      throw new Error('bad row')
+    }
+    consumer.subscribeBatches('Remaining', '*', handler, { maxMessages: 2, maxWaitMs: LONG_MS })
+    await consumer.start()
+    await until('it has come again', () => batches.length === 2)
+    assert.deepEqual(batches, ['bad,good', 'good'])
+  })
+
+  it('fills in POP mode for two topics that share one worker', async () => {
+    const sizes: number[] = []
+    await using consumer = newConsumer('OneWorker', { consumeMode: 'POP', consumeThreadMax: 1 })
+    for (const topic of ['OneWorkerA', 'OneWorkerB']) {
+      await topicWith(producer, topic, 1, numbered('m', 100))
+      consumer.subscribeBatches(topic, '*', ({ length }) => void sizes.push(length), {
+        maxMessages: 50,
+        maxWaitMs: LONG_MS
+      })
+    }
+    await consumer.start()
+    await until('all have come', () => sizes.length === 4)
+  })
+
+  it('that is open goes back to its POP group when its topic is unsubscribed', async () => {
+    await topicWith(producer, 'Unsubscribed', 1, ['a', 'b', 'c'])
+    const batches: string[] = []
+    const record = (messages: MessageExt[]): void => void batches.push(textsOf(messages).join())
+    await using first = newConsumer('Unsubscribed', { consumeMode: 'POP' })
+    first.subscribeBatches('Unsubscribed', '*', record, { maxMessages: 2, maxWaitMs: LONG_MS })
+    await first.start()
+    await until('the full batch has come', () => batches.length === 1)
+    first.unsubscribe('Unsubscribed')
+    await using next = newConsumer('Unsubscribed', { consumeMode: 'POP' })
+    next.subscribeBatches('Unsubscribed', '*', record, { maxMessages: 1 })
+    await next.start()
+    await until('the other member has the rest', () => batches.length === 2, { timeoutMs: LONG_MS / 2 })
+  })
+
   it('needs a function and known options', () => {
     const consumer = newConsumer('Invalid')
     assert.throws(() => consumer.subscribeBatches('T', (() => undefined) as never, {} as never), /must be a function/)
@@ -178,7 +234,11 @@ it('poll() has the types of its only topic, and refuses to promise them beside a
   const [message] = await consumer.poll(LONG_MS, { topic: Polled })
   assert.equal(message!.value.id, 7)
   await assert.rejects(consumer.poll(0, { topic: defineTopic('Polled', z.string()) }), /passed to subscribe/)
-  await topicWith(producer, 'Beside', 1, [])
+  await topicWith(producer, 'Beside', 1, ['b'])
+  const pending = consumer.poll(0, { topic: Polled })
+  assert.throws(() => consumer.subscribe('Beside'), /cannot change while a poll/)
+  await pending
   consumer.subscribe('Beside')
+  assert.deepEqual(textsOf(await take(consumer.messages(), 1)), ['b'])
   await assert.rejects(consumer.poll(0, { topic: Polled }), /also reads topic Beside/)
 })

@@ -1,9 +1,11 @@
 import Long from 'long'
 import { ClientStateError, InvalidArgumentError, NotSupportedError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import type { MessageQueue } from '../../message/message-queue.js'
 import type { StoredOffset } from '../config/offset-storage.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { CallContext } from './call-signals.js'
+import { queueOf } from './consume-directly.js'
 import type { Failure, Failures } from './failures.js'
 import type { Part, Source } from './worker.js'
 
@@ -32,15 +34,28 @@ export interface BatchContext {
    * @throws NotSupportedError in POP mode, which has no offsets
    */
   readonly offsets: () => StoredOffset[]
+  /**
+   * The queue in which a message has its `queueOffset`. A retry or a replayed dead letter has its first `topic`, but
+   * comes from the group's retry queue.
+   */
+  readonly queueOf: (message: MessageExt) => MessageQueue
 }
 
 /** What a service and a batch handler share during one call. */
 class BatchCall {
   failures: Map<MessageExt, Failure> | undefined
   hasEnded = false
+  #queues: ReadonlyMap<MessageExt, MessageQueue> | undefined
 
   /** @param parts none if an administrator has sent the message */
   constructor(readonly parts: readonly Part<Source>[]) {}
+
+  queueOf(message: MessageExt): MessageQueue {
+    this.#queues ??= new Map(
+      this.parts.flatMap(({ source, messages }) => messages.map(each => [each, source.processQueue.userQueue] as const))
+    )
+    return this.#queues.get(message) ?? queueOf(message)
+  }
 
   offsets(): StoredOffset[] {
     const finished = new Map<HeldMessages, Set<number>>()
@@ -96,7 +111,8 @@ export function batchContextOf(call: Call, messages: readonly MessageExt[]): Bat
       batch.failures ??= new Map()
       batch.failures.set(message, { error: toError(error), isShared: false })
     },
-    offsets: () => batch.offsets()
+    offsets: () => batch.offsets(),
+    queueOf: message => batch.queueOf(message)
   }
 }
 

@@ -76,9 +76,9 @@ export class Batcher<From extends Source> {
     return this.#open.values().reduce((sum, { count }) => sum + count, 0)
   }
 
-  /** How full the open batches are together. A full one counts 1. */
-  get openShare(): number {
-    return this.#open.values().reduce((sum, { share }) => sum + share, 0)
+  /** How full the fullest open batch is, from 0 to below 1. */
+  get fullestShare(): number {
+    return this.#open.values().reduce((fullest, { share }) => Math.max(fullest, share), 0)
   }
 
   /** Passes the sources of the topic whose turn it is to its open batch. Returns false if it has none. */
@@ -162,6 +162,10 @@ export class Batcher<From extends Source> {
     this.#alone.add(message)
   }
 
+  isIsolated(message: MessageExt): boolean {
+    return this.#hasAlone && this.#alone.has(message)
+  }
+
   #fill(batch: Batch<From>, topic: Load): void {
     const { waiting } = this.#host
     while (!batch.isComplete && waiting.hasTurn(topic) && this.#add(batch, waiting.first!)) waiting.takeInTurn()
@@ -195,7 +199,7 @@ export class Batcher<From extends Source> {
   }
 
   #isAlone(message: MessageExt): boolean {
-    if (this.#hasAlone && this.#alone.has(message)) return true
+    if (this.isIsolated(message)) return true
     return message.reconsumeTimes >= ALONE_FROM_RETRIES && retriesUsed(message) >= ALONE_FROM_RETRIES
   }
 

@@ -72,9 +72,9 @@ export class ConsumeConcurrentlyService
   /** How many more messages could start right now, if a call takes `callSize` of them. */
   capacityFor(callSize: number): number {
     if (this.gate.isPaused) return 0
-    const { openShare, openCount } = this.batcher
+    const { fullestShare, openCount } = this.batcher
     const permits = (this.limiter?.available() ?? Infinity) - openCount
-    let free = Math.min(Math.ceil((this.idle.length - openShare) * callSize), permits)
+    let free = Math.min(Math.ceil((this.idle.length - fullestShare) * callSize), permits)
     for (const { messages } of this.waiting.toArray()) free -= messages.length
     return free
   }
@@ -82,12 +82,15 @@ export class ConsumeConcurrentlyService
   /**
    * Removes and returns the messages of the stale queues that have not started.
    *
-   * @param mayFill whether messages may go on waiting for a fuller batch
+   * @param isWanted whether a queue's messages may go on waiting for a fuller batch, or for calls of their own
    */
-  withdraw(isStaleQueue: (queue: HeldMessages) => boolean, mayFill = true): MessageExt[] {
-    this.batcher.release(queue => !mayFill || !this.admits(queue))
+  withdraw(isStaleQueue: (queue: HeldMessages) => boolean, isWanted: (queue: HeldMessages) => boolean): MessageExt[] {
+    const mayWait = (queue: HeldMessages): boolean => isWanted(queue) && this.admits(queue)
+    this.batcher.release(queue => !mayWait(queue))
     const waiting = [...this.heldBack, ...this.waiting.toArray()]
-    const isStale = ({ processQueue }: Source): boolean => isStaleQueue(processQueue)
+    // The broker would deliver isolated messages as new ones, which would share a batch again.
+    const isStale = ({ processQueue, messages }: Source): boolean =>
+      isStaleQueue(processQueue) && !(mayWait(processQueue) && this.batcher.isIsolated(messages.peek(1)[0]!))
     if (!waiting.some(isStale)) return []
     this.heldBack = this.heldBack.filter(pulled => !isStale(pulled))
     for (const pulled of this.waiting.clear()) if (!isStale(pulled)) this.waiting.push(pulled)
@@ -153,7 +156,7 @@ export class ConsumeConcurrentlyService
     const acknowledged = typeof result === 'string' ? acknowledgedBy(result, context, messages.length) : 0
     if (acknowledged === messages.length) return this.#settle(worker, own, 0)
     const error = typeof result === 'string' ? statusError('RECONSUME_LATER') : result
-    this.#settle(worker, failuresOf(messages.slice(acknowledged), error, own), context.delayLevelWhenNextConsume)
+    this.#settle(worker, failuresOf(messages, error, own, acknowledged), context.delayLevelWhenNextConsume)
   }
 
   #settle(worker: ConcurrentWorker, failures: Failures | undefined, delayLevel: number): void {

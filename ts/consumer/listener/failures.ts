@@ -3,7 +3,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 /** Why a message of a call has failed. */
 export interface Failure {
   readonly error: Error
-  /** Whether other messages have failed with it, so that one of those may be the cause. */
+  /** Whether its call had other messages, one of which may be the cause. */
   readonly isShared: boolean
 }
 
@@ -11,11 +11,10 @@ export interface Failure {
 export type Failures = ReadonlyMap<MessageExt, Failure>
 
 /**
- * @param messages those that fail with `error`
+ * @param messages all of a call. They fail with `error`, except the first `acknowledged` ones
  * @param own the messages that the handler has failed one by one
  */
-export function failuresOf(messages: readonly MessageExt[], error: Error, own?: Failures): Failures {
-  const others = own === undefined ? messages : messages.filter(message => !own.has(message))
-  const failure = { error, isShared: others.length > 1 }
-  return new Map([...others.map(message => [message, failure] as const), ...(own ?? [])])
+export function failuresOf(messages: readonly MessageExt[], error: Error, own?: Failures, acknowledged = 0): Failures {
+  const failure = { error, isShared: messages.length > 1 }
+  return new Map([...messages.slice(acknowledged).map(message => [message, failure] as const), ...(own ?? [])])
 }

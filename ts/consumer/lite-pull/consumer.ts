@@ -6,7 +6,7 @@ import { clientRegistry } from '../../client/client-registry.js'
 import { queueWithNamespace, queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../../client/namespace.js'
 import { checkQueue, fetchSubscribeQueues, readableQueues, searchOffset } from '../../client/queue-queries.js'
 import { checkTopic } from '../../client/validators.js'
-import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
+import { ClientStateError, InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { LongLike } from '../../message/record.js'
@@ -68,6 +68,8 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   /** Set at the start. */
   #stream: MessageStream | undefined
   #commits: NodeJS.Timeout | undefined
+  /** How many calls of `poll()` with a topic are waiting. */
+  #typedPolls = 0
 
   /**
    * Validates the options. Does not connect.
@@ -115,6 +117,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @throws ClientStateError after {@link assign}
    */
   subscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void {
+    this.#checkNoTypedPoll()
     this.#queues.subscribe(subscriptionOf(this.#config, topic, expression))
     this.#definitions.set(topic, this.#config.namespace)
   }
@@ -133,6 +136,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   assign(queues: Iterable<MessageQueue>): void {
     const assigned = this.#allOnWire(queues)
     if (assigned.length === 0) throw new InvalidArgumentError('assign() needs at least one queue')
+    this.#checkNoTypedPoll()
     this.#queues.assign(assigned)
   }
 
@@ -170,11 +174,26 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
     if (!(timeoutMs >= 0))
       throw new InvalidArgumentError(`the timeout must be 0 or more milliseconds, not ${quoted(timeoutMs)}`)
     const waitMs = Math.min(timeoutMs, MAX_TIMER_MS)
-    if (options.topic !== undefined) this.#checkOnlyTopic(options.topic)
-    this.#definitions.restrictTo(options.topic?.name)
-    const messages = await stream.poll(this.#config.pullBatchSize, waitMs, checkedSignal(options.signal))
-    // The stream has given the messages their values.
-    return messages as Polled<Topic, Value>[]
+    const next = (): Promise<MessageExt[]> =>
+      stream.poll(this.#config.pullBatchSize, waitMs, checkedSignal(options.signal))
+    // The stream gives the messages their values.
+    return (await (options.topic === undefined ? next() : this.#onlyOf(options.topic, next))) as Polled<Topic, Value>[]
+  }
+
+  async #onlyOf(topic: AnyTopic, poll: () => Promise<MessageExt[]>): Promise<MessageExt[]> {
+    this.#checkOnlyTopic(topic)
+    this.#typedPolls++
+    this.#definitions.restrictTo(topic.name)
+    try {
+      return await poll()
+    } finally {
+      if (--this.#typedPolls === 0) this.#definitions.restrictTo(undefined)
+    }
+  }
+
+  #checkNoTypedPoll(): void {
+    if (this.#typedPolls === 0) return
+    throw new ClientStateError('the topics cannot change while a poll() with the option topic waits; await that first')
   }
 
   #checkOnlyTopic(topic: AnyTopic): void {

@@ -5,6 +5,7 @@ import type { ListenerSetup } from '../listener/kinds.js'
 import { concurrentOptions } from '../listener/kinds.js'
 import { EventsAndRequests, RequestService } from '../listener/request-calls.js'
 import type { ConsumerKind } from '../member/group-member.js'
+import type { HeldMessages } from '../queues/arrivals.js'
 import type { OwnFilter } from './intake.js'
 import type { PopSink, Receiver } from './receiver.js'
 import { receiverOfTopics } from './topic-sources.js'
@@ -24,7 +25,7 @@ export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined):
   let services: ConsumeConcurrentlyService[]
   let arrivals: ConsumeConcurrentlyService | EventsAndRequests
   let receiver: Receiver
-  let isRunning: () => boolean
+  let isWanted: (queue: HeldMessages) => boolean
   const sink: PopSink = {
     renews: true,
     ownFilter,
@@ -44,14 +45,15 @@ export function popKind(setup: ListenerSetup, ownFilter: OwnFilter | undefined):
       waitMs: Infinity
     }),
     take: (messages, queue) => arrivals.take(messages, queue),
-    withdraw: isStale => services.flatMap(service => service.withdraw(isStale, isRunning()))
+    withdraw: isStale => services.flatMap(service => service.withdraw(isStale, isWanted))
   }
   return {
     consumeType: 'CONSUME_POP',
     orderly: false,
     reading,
     createArrivals(member) {
-      isRunning = () => member.isRunning
+      isWanted = ({ messageQueue: { topic } }) =>
+        member.isRunning && !member.suspended && member.subscriptions.current.has(topic)
       const options: ConsumeServiceOptions = {
         ...concurrentOptions(member, setup),
         brokerChoosesQueues: true,

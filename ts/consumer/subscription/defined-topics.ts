@@ -94,7 +94,7 @@ export class DefinedTopics implements Schemas {
     return this.#definitions.get(topic.name) === topic
   }
 
-  /** Makes the messages of all other topics unreadable. The group may have retries of topics that it read earlier. */
+  /** Makes the messages of other topics unreadable. The group may have retries of topics that it read earlier. */
   restrictTo(name: string | undefined): void {
     if (name === this.#only?.name) return
     const others = new Refusal(
