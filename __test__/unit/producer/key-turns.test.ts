@@ -8,7 +8,7 @@ import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { timers } from '../../../ts/timers.js'
 import { newProducer, warmProducer } from '../../support/fakes/apache-producer.js'
-import { type FakeAnswer, FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { bodiesOf, refused, stored } from '../../support/fakes/lists.js'
 import { until } from '../../support/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
@@ -275,49 +275,24 @@ describe("the sends of a key on Apache's broker", () => {
 })
 
 describe('the sends of a key on our broker', () => {
-  it('take turns only until the broker is known', async () => {
+  it('wait until the broker is known, so that no key overtakes another', async () => {
     const { remoting, producer, hold, requests } = await newProducer()
     let respond!: () => void
     const heartbeat = new Promise<void>(resolve => (respond = resolve))
     const extFields = { sharedSends: 'true', checksOrder: 'true' }
     remoting.answers.set(RequestCode.HEART_BEAT, () => heartbeat.then(() => ({ extFields })))
     hold()
-    const sends = ['1', '2'].map(body => producer.send(keyed(body)))
-    assert.deepEqual(await requests(), [['1']])
+    const sends = [keyed('1'), keyed('2'), keyed('3', 'l')].map(message => producer.send(message))
+    const oneway = producer.sendOneway(keyed('4'))
+    assert.deepEqual(await requests(), [])
     respond()
-    await settle()
-    sends.push(producer.send(keyed('3')))
-    stored(remoting.sends[0]!)
-    assert.deepEqual(await requests(), [['1'], ['2'], ['3']])
+    await oneway
+    assert.deepEqual((await requests()).flat(), ['1', '2', '3', '4'])
     remoting.sends.forEach(send => stored(send))
     await Promise.all(sends)
     await producer.shutdown()
   })
 })
-
-for (const isRefused of [false, true]) {
-  it(`a one-way send that has waited for a ${isRefused ? 'refused' : 'stored'} one keeps its place when the broker becomes known`, async () => {
-    const remoting = new FakeRemoting()
-    remoting.route({ T: { a: 1 } })
-    let respond!: (answer: FakeAnswer) => void
-    const heartbeat = new Promise<FakeAnswer>(resolve => (respond = resolve))
-    remoting.answers.set(RequestCode.HEART_BEAT, () => heartbeat)
-    await using producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
-    await producer.start()
-    remoting.onSend = () => undefined
-    const sends: Promise<unknown>[] = [producer.send(keyed('1'))]
-    await until('it has left', () => remoting.sends.length === 1)
-    sends.push(producer.sendOneway(keyed('2')))
-    await settle()
-    respond({ extFields: { sharedSends: 'true', checksOrder: 'true' } })
-    await settle()
-    remoting.onSend = send => stored(send)
-    if (isRefused) refused(remoting.sends[0]!, 2, 'busy')
-    else stored(remoting.sends[0]!)
-    await Promise.all(sends)
-    assert.deepEqual(remoting.sends.flatMap(bodiesOf), isRefused ? ['1', '1', '2'] : ['1', '2'])
-  })
-}
 
 for (const isRepeating of [false, true]) {
   it(`on our broker, a one-way send stays behind a send of its key that ${isRepeating ? 'is' : 'will be'} repeated`, async () => {

@@ -140,7 +140,7 @@ function waitForBroker(broker: Broker, master: Master, content: SendContent, pla
   const isBulk = plan.bulk !== undefined
   if (master.health.isHeld(master.address) && isHeld(context, master.address!, content, plan)) return 'health'
   if (content.compress && compressesFirst(context, content, plan, master)) return 'compression'
-  const lacking = master.sharesFrames ? undefined : lackOf(context, master, content, isBulk)
+  const lacking = master.sharesFrames ? undefined : lackOf(context, master, content, plan)
   return lacking ?? (plan.mode === 'oneway' ? undefined : paceOf(broker, master, content, isBulk))
 }
 
@@ -163,8 +163,11 @@ function isHeld(context: SendContext, address: string, content: SendContent, pla
 }
 
 /** What has to be found out about a broker that may be Apache's. */
-function lackOf(context: SendContext, master: Master, content: SendContent, isBulk: boolean): Wait | undefined {
+function lackOf(context: SendContext, master: Master, content: SendContent, plan: SendPlan): Wait | undefined {
   const { features } = master
+  const isBulk = plan.bulk !== undefined
+  // Turns would let one key overtake another, and our broker promises the order of the whole queue.
+  if (master.latest === undefined && plan.mode !== 'oneway' && turnKeysOf(content) !== undefined) return 'features'
   const isJavaBatch = content.batch || isAutoBatched(context, content)
   if (features === undefined && (isBulk || isJavaBatch || dependsOnBroker(content))) return 'features'
   if (content.liteTopic !== undefined && (features === undefined || needsLiteSettings(features))) return 'features'
