@@ -16,8 +16,7 @@ export async function startSink(namesrvAddr: string, db: DatabaseSync): Promise<
     'insert into offsets values (?, ?) on conflict do update set next = max(next, excluded.next)'
   )
 
-  const readOffset = (queue: MessageQueue) =>
-    selectOffset.get(keyOf(queue))?.['next'] as number | undefined
+  const readOffset = (queue: MessageQueue) => selectOffset.get(keyOf(queue))?.['next'] as number | undefined
   function persist(offsets: readonly StoredOffset[]): void {
     for (const { messageQueue, offset } of offsets) raiseOffset.run(keyOf(messageQueue), offset.toNumber())
   }

@@ -3,7 +3,7 @@ import { Readings } from './readings.mjs'
 
 const LIST_SIZE = 100
 
-/** Sends the readings from 1 to `count`. After a crash, run it again: the broker drops those that it has by their ids. */
+/** Sends the readings from 1 to `count`. After a crash, run it again: the broker drops duplicates by their ids. */
 export async function sendReadings(namesrvAddr: string, count: number): Promise<void> {
   await using producer = new Producer({ namesrvAddr, producerGroup: 'sensors' })
   await producer.start()

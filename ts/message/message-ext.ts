@@ -517,8 +517,8 @@ function bufferOf(view: DataView, at: number, length: number): Buffer {
 }
 
 /**
- * A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of that
- * memory. A view of shared memory is always copied, because many of Node's APIs refuse it.
+ * A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of
+ * that memory. A view of shared memory is always copied, because many of Node's APIs refuse it.
  */
 export function withoutNeighbours(view: Buffer): Buffer {
   const memory = view.buffer

@@ -195,7 +195,8 @@ impl Queue {
     /// Whether a read of `count` units from `offset` on would not wait for the disk. Together they are at most a page.
     pub(crate) fn are_cached(&self, offset: i64, count: usize) -> bool {
         const PAGE_BYTES: i64 = 4_096;
-        let (state, first) = (self.state.lock(), offset.saturating_mul(UNIT_BYTES as i64));
+        let state = self.state.lock();
+        let first = offset.saturating_mul(UNIT_BYTES as i64);
         if first >= state.units.tail_position {
             return true;
         }

@@ -171,7 +171,7 @@ export class Batcher<From extends Source> {
     while (!batch.isComplete && waiting.hasTurn(topic) && this.#add(batch, waiting.first!)) waiting.takeInTurn()
   }
 
-  /** Counts those of a source's messages that fit. Returns whether the batch has any of them. */
+  /** Counts a source's messages as far as they fit. Returns whether the batch has any of them. */
   #add(batch: Batch<From>, source: From): boolean {
     const { rules } = batch
     const queue = source.processQueue

@@ -74,7 +74,7 @@ export class TopicSources extends Sources<TopicSource> {
     return super.update()
   }
 
-  /** Replaces a source whose address has turned out to be a proxy's, or no longer to be one. */
+  /** Replaces a source whose address now belongs to a proxy, or no longer does. */
   async move(former: TopicSource): Promise<TopicSource> {
     const { subscription, brokerName, isBehindProxy } = former
     const moved = isBehindProxy ? this.create(subscription, brokerName) : await this.#behindProxy(former)

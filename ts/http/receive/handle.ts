@@ -49,7 +49,7 @@ function fieldsOf(place: Place, delivery: Delivery): string {
   return `1 ${ofCheckpoint} ${offset} ${commitLogOffset} ${retries} ${expiresAtMs} ${brokerName}`
 }
 
-/** Reads the handles of one request. Neighbors from one pop get the same checkpoint, and so share an acknowledgement. */
+/** Reads the handles of one request. Neighbors from one pop share a checkpoint, and so an acknowledgement. */
 export class HandleReader {
   readonly #place: Place
   #last: { readonly text: string; readonly checkpoint: PopCheckpoint } | undefined

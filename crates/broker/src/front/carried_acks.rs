@@ -25,7 +25,7 @@ pub(super) struct CarriedAcks {
 }
 
 impl CarriedAcks {
-    /// Stores those of a pop that has passed the gate. They are for its group and topic, so they need its permissions.
+    /// Stores the acknowledgements of a pop that has passed the gate. They need its permissions, and no others.
     /// `None` if it has none, or has not been asked for those permissions.
     pub(super) fn store(
         front: &Front,
@@ -36,7 +36,8 @@ impl CarriedAcks {
         if pop.poll_time != 0 {
             return Err(invalid("a pop that waits cannot have acks; send them in a request of their own".into()));
         }
-        let (mut handles, mut first_handles) = (Vec::new(), Vec::new());
+        let mut handles = Vec::new();
+        let mut first_handles = Vec::new();
         for entry in text.split(';') {
             first_handles.push(handles.len());
             add_handles(entry, &mut handles)?;
@@ -83,8 +84,11 @@ fn checkpoint_of(text: &str) -> Option<ReceiptHandle<'static>> {
     let mut fields = text.split(' ');
     let retry = fields.next()?.parse().ok()?;
     let mut number = || fields.next()?.parse::<i64>().ok().filter(|number| *number >= 0);
-    let (queue_id, start_offset) = (number()?.try_into().ok()?, number()?);
-    let (pop_time, invisible_time, revive_queue_id) = (number()?, number()?, number()?.try_into().ok()?);
+    let queue_id = number()?.try_into().ok()?;
+    let start_offset = number()?;
+    let pop_time = number()?;
+    let invisible_time = number()?;
+    let revive_queue_id = number()?.try_into().ok()?;
     fields.next().is_none().then_some(ReceiptHandle {
         start_offset,
         pop_time,

@@ -109,7 +109,8 @@ impl Pop {
             ("bornTime", &began_ms),
             ("order", &self.is_orderly),
         ];
-        let (mut fields, acks) = (fields.to_vec(), finished.map(Lease::entry));
+        let mut fields = fields.to_vec();
+        let acks = finished.map(Lease::entry);
         if let Some(acks) = &acks {
             fields.push(("acks", acks));
         }

@@ -414,7 +414,7 @@ impl Slots<'_> {
         !self.valid.contains(&slot_of(position)) || self.cursor.is_cached(slot_of(position))
     }
 
-    /// For those of the records at these positions; see [`Cursor::are_known_cached`].
+    /// For the checksums of the records at these positions; see [`Cursor::are_known_cached`].
     pub(crate) fn are_known_cached(&mut self, positions: impl IntoIterator<Item = u64>) -> bool {
         let slots = positions.into_iter().map(slot_of).filter(|at| self.valid.contains(at));
         // The cursor reads nothing beyond its end.
