@@ -189,7 +189,7 @@ export class Batcher<From extends Source> {
 
   #tryCount(batch: Batch<From>, message: MessageExt): boolean {
     const { rules } = batch
-    const bytes = batch.bytes + message.bodyLength
+    const bytes = rules.maxBytes === Infinity ? 0 : batch.bytes + message.bodyLength
     if (batch.count > 0) {
       if (bytes > rules.maxBytes || this.#batching.rulesOf(message) !== rules || this.#isAlone(message)) return false
     }

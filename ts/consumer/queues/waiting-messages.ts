@@ -35,10 +35,14 @@ export class WaitingMessages {
 
   /** The next messages, at most `count`. The array belongs to the caller once it has called {@link skip} for them. */
   peek(count: number): MessageExt[] {
-    const ahead = (this.#ahead ??= this.#takeFromFirst(count))
+    let ahead = this.#ahead ?? this.#takeFromFirst(count)
     while (ahead.length < count && this.#first !== undefined) {
-      for (const message of this.#takeFromFirst(count - ahead.length)) ahead.push(message)
+      const next = this.#takeFromFirst(count - ahead.length)
+      // One copy is quicker than growing several times, unless many small runs follow each other.
+      if (next.length > ahead.length) ahead = ahead.concat(next)
+      else for (const message of next) ahead.push(message)
     }
+    this.#ahead = ahead
     return ahead.length > count ? ahead.slice(0, count) : ahead
   }
 
