@@ -103,13 +103,14 @@ describe('the acknowledgements of a round', () => {
       namesrvAddr: server.nameServerAddress,
       consumerGroup: 'Worker',
       consumeMode: 'POP',
-      consumeThreadMax: 2
+      // With more workers, the end of a time slice may split a round.
+      consumeThreadMax: 1
     })
     let calls = 0
     worker.subscribe('Worker', '*', () => void calls++)
     await worker.start()
     await until('all are acknowledged', async () => calls === 10 && (await lagOf('Worker')) === 0)
-    assert.deepEqual(counts(), { carried: 4, alone: 1 })
+    assert.deepEqual(counts(), { carried: 9, alone: 1 })
   })
 
   it('do not wait for a long poll', async () => {
