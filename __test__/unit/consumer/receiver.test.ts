@@ -46,7 +46,6 @@ async function setUp(t: TestContext) {
   const features = { latest: () => undefined }
   const instance = { routes, features, brokerApi: { invoke }, requireMaster: () => 'a:1', waitOptions: () => ({}) }
   const stats = new ConsumeStats()
-  // It has only what a receiver uses.
   const member = {
     instance,
     config: { consumerGroup: 'g', mqClientApiTimeout: 3_000 },
@@ -54,6 +53,7 @@ async function setUp(t: TestContext) {
     stats: () => stats,
     retryLimit: async () => Infinity,
     report: assert.ifError
+    // The cast is needed because this fake has only what a receiver uses.
   } as unknown as GroupMember
   const demand = { count: 0, invisibleTimeMs: INVISIBLE_MS, waitMs: Infinity }
   const sink = { renews: true, demand: () => demand, withdraw: () => [] }

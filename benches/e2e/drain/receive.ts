@@ -1,4 +1,4 @@
-/** One measurement: a new group reads the backlog in turns. */
+/** One measurement: a new group reads the backlog, interleaved with the other systems. */
 import type { Run } from '../../runner/run.js'
 import type { Turns } from '../../runner/turns.js'
 import { cpuSeconds, cpuSecondsOfAll, mainThreadSeconds } from '../process-usage.js'

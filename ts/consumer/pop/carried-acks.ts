@@ -57,7 +57,7 @@ export class Acks {
 
   /**
    * Takes the response to their pop. One that does not confirm them says nothing about them: it may refuse only the
-   * pop, or be from an earlier release on a new connection.
+   * pop, or come from a broker of 0.9.0 during a rolling upgrade.
    */
   responded(response: RemotingCommand): void {
     if (response.extFields['acked'] === 'true') this.#resolve(expiredIn(response, this.#offsets))

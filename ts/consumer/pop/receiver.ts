@@ -32,7 +32,7 @@ const LONG_POLL_GRACE_MS = 100
 
 /** What the application can take right now. */
 export interface Demand {
-  /** In messages, or in turns of lite topics. */
+  /** The number of messages, or for a lite group the number of lite topics. */
   readonly count: number
   readonly invisibleTimeMs: number
   /** How long it is willing to wait. */

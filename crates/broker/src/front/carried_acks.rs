@@ -32,7 +32,10 @@ impl CarriedAcks {
         core: &Core,
         pop: &PopMessageRequestHeader<'_>,
     ) -> Result<Option<Self>, Refusal> {
-        let Some(text) = pop.acks.as_deref().filter(|_| !is_whitelisted(front)) else { return Ok(None) };
+        let Some(text) = pop.acks.as_deref() else { return Ok(None) };
+        if is_whitelisted(front) {
+            return Ok(None);
+        }
         if pop.poll_time != 0 {
             return Err(invalid("a pop that waits cannot have acks; send them in a request of their own".into()));
         }

@@ -191,7 +191,9 @@ impl Response {
         if let Some(priority) = popped.rest_priority {
             frame.ext_i64("restPriority", priority.into());
         }
-        if let Some(acks) = self.acks.as_ref().filter(|_| popped.is_durable) {
+        if popped.is_durable
+            && let Some(acks) = &self.acks
+        {
             acks.confirm(&mut frame);
         }
         if popped.is_put_off {
