@@ -17,6 +17,9 @@ use crate::random_reads::FallibleMap;
 /// come from memory that a hypervisor may have reclaimed, which costs ten times as much.
 static ZEROS: [u8; 32 * 1024] = [0; 32 * 1024];
 
+/// Beyond this length the CPU's own prefetcher keeps up with a copy.
+const PREFETCHED_WRITE_BYTES: usize = 2_048;
+
 /// Whether a call failed because the disk is full, or the user's quota is exceeded.
 pub fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -489,6 +492,8 @@ impl WriteMap {
             // guarantees exclusive access.
             Pages::Mapped(raw) => unsafe {
                 std::ptr::copy_nonoverlapping(bytes.as_ptr(), raw.as_mut_ptr().add(offset), bytes.len());
+                // The next append is likely to be as long, and its copy would stall on lines that no cache has.
+                prefetch_bytes(raw.as_ptr().add(offset + bytes.len()), bytes.len().min(PREFETCHED_WRITE_BYTES));
             },
             #[cfg(any(test, feature = "fault-fs"))]
             Pages::Simulated(map) => map.write(offset, bytes),
