@@ -105,28 +105,43 @@ export declare class NativeLock {
 
 /** An open store. */
 export declare class NativeMessageStore {
-  /** The number of a topic for `put` and reads; the queue is made if there is none yet. */
-  topic(topic: string, queueId: number): number
-  /** The number of a topic that has this queue; 2^32 - 1 if there is no such queue. */
+  /** Gives a topic a number for puts and reads. */
+  topic(topic: string): number
+  /** The same for a topic that has this queue; 2^32 - 1 if there is no such queue. */
   findTopic(topic: string, queueId: number): number
-  /** A function that stores the messages in the first `used` bytes, all or none, and overwrites them with offsets. */
-  bindPut(): (messages: Buffer, used: number) => void
+  /**
+   * A function that stores the messages in the first `used` bytes, all or none, and overwrites them with offsets. If
+   * their queue does not end at `expectedOffset`, it stores none and returns where the queue ends.
+   */
+  bindPut(): (messages: Buffer, used: number, expectedOffset?: number) => number | null
   /** A function that reads messages of a queue into slabs, from `at` on. It returns where they end in the last slab. */
-  bindGet(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, topic: number, queueId: number, offsetLow: number, offsetHigh: number, maxCount: number, maxBytes: number, tags: string[] | undefined) => number
+  bindGet(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, topic: number, queueId: number, offsetLow: number, offsetHigh: number, maxCount: number, maxBytes: number, tags: readonly string[] | undefined) => number
   /** The same for the newest messages with a key or unique key that were stored between two times. */
-  bindQuery(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, request: Buffer) => number
-  /** Reads records of the commit log from a position on, in the same way. The summary has only the next position. */
+  bindQuery(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, request: Buffer, tags?: readonly string[]) => number
+  /**
+   * Reads records of the commit log from a position on, in the same way, except those that were purged. The summary
+   * has only the next position.
+   */
   readLog(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, low: number, high: number, maxCount: number, maxBytes: number): number
   /** Reads the record that begins at a position of the commit log, if one does. The summary is empty. */
   recordAt(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, low: number, high: number): number
   /** The offset of a queue that a time stands for. */
   offsetByTime(topic: number, queueId: number, timestampMs: number, upper: boolean): bigint
+  /** The position in the commit log that a time stands for. */
+  positionByTime(timestampMs: number): bigint
   /** Offsets of one queue; null if there is no such queue. */
   offsets(topic: number, queueId: number): NativeStoredQueue | null
   /** All queues, by topic and number. */
   queues(): Array<NativeStoredQueue>
   /** The commit log's bounds. */
   positions(): NativeLogPositions
+  /** Drops the messages of a queue before an offset, and deletes the files that are no longer needed. */
+  truncate(topic: string, queueId: number, offset: number): Promise<NativeTruncation>
+  /**
+   * Lets a read-only store see what its writer has flushed, and resolves to whether there was anything. Only one
+   * call may be in flight.
+   */
+  catchUp(): Promise<boolean>
   /**
    * Resolves once an fdatasync covers everything below a position of the commit log: to true, or to false when that is not so
    * in time.
@@ -595,6 +610,8 @@ export interface NativeStoreOptions {
   directory: string
   logDirectory: string
   readOnly: boolean
+  /** Whether a replica has run on the directory last. */
+  isReplica: boolean
   syncFlush: boolean
   /** Left out: as the files that are there, or Apache's default. */
   commitLogFileBytes?: number
@@ -625,6 +642,12 @@ export interface NativeTls {
   serverName?: string
   verifyCertificate: boolean
   verifyName: boolean
+}
+
+/** What a truncation has done. */
+export interface NativeTruncation {
+  droppedMessages: number
+  freedBytes: number
 }
 
 /** What was found. */

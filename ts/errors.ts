@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
+import type Long from 'long'
 import { type RefusalCause, causeOf, quotaOf } from './causes.js'
 import { asArgument } from './format.js'
 import { isDate, isError } from './realm.js'
@@ -302,9 +303,30 @@ export class BusyError extends RocketMQError {
   override readonly retryable = true
 }
 
-/** The message store of an embedded server failed. */
+/** A `MessageStore`, or the store of an embedded server, failed. */
 export class StoreError extends RocketMQError {
   readonly code = 'RMQ_STORE'
+}
+
+/** A put of a `MessageStore` has an `expectedOffset`, and its queue ends elsewhere. Nothing was stored. */
+export class OffsetConflictError extends StoreError {
+  readonly topic: string
+  readonly queueId: number
+  /** Where the put expected the queue to end. */
+  readonly expectedOffset: Long
+  /** The offset that the queue's next message gets. */
+  readonly actualOffset: Long
+
+  constructor(topic: string, queueId: number, expectedOffset: Long, actualOffset: Long) {
+    super(
+      `queue ${queueId} of topic ${topic} ends at offset ${actualOffset}, not at the expected ${expectedOffset}, so ` +
+        'nothing was stored; read its new messages, and decide again'
+    )
+    this.topic = topic
+    this.queueId = queueId
+    this.expectedOffset = expectedOffset
+    this.actualOffset = actualOffset
+  }
 }
 
 /** An embedded server could not be started or stopped. */

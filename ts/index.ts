@@ -24,6 +24,7 @@ export {
   ConnectionError,
   InvalidArgumentError,
   NotSupportedError,
+  OffsetConflictError,
   ProtocolError,
   RocketMQError,
   RouteError,
@@ -317,18 +318,23 @@ export { VirtualClock } from './server/virtual-clock.js'
 
 export { MessageStore } from './store/message-store.js'
 export type { MessageStoreOptions } from './store/options.js'
-export { PutResult } from './store/types.js'
+export { PutResult } from './store/results.js'
 export type {
   GetMessageResult,
   GetMessageStatus,
   GetRequest,
   PutMessageStatus,
+  PutOptions,
   QueryMessageResult,
   QueryRequest,
   Range,
+  Storable,
+  StoreFields,
   StoreMessage,
   StoreStats,
-  StoredQueue
+  StoredMessage,
+  StoredQueue,
+  TruncateResult
 } from './store/types.js'
 export type { NextTimers, NextTimersOptions, WaitingTimer } from './admin/messages/timers.js'
 

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { MessageStore } from '../../ts/index.js'
 import { OUTAGE, allowInFile } from '../support/background-errors.js'
+import { bodyOf } from '../support/clients/bodies.js'
 import type { ReceivedRow } from '../support/clients/client.js'
 import { untilCommitted } from '../support/clients/topics.js'
 import { TemporaryDirectory } from '../support/owned.js'
@@ -267,6 +269,27 @@ describe('a store directory', () => {
     await using member = await java.join({ nameServer: theirs.nameServer, topic: batches, group: 'on_theirs' })
     const rows = await arrived(member, 0, 3 * count)
     for (const [index, row] of written) assert.deepEqual(essence(rows.get(index)!), essence(row))
+  })
+
+  it("written by a MessageStore is served by Apache's in every queue, and opened by the store again", async () => {
+    using directory = new TemporaryDirectory()
+    const queues = 20
+    {
+      await using store = await MessageStore.open({ directory: directory.path })
+      for (let index = 0; index < COUNT; index++) {
+        store.append({ topic, queueId: index % queues, body: bodyOf(index, 100) })
+      }
+    }
+    {
+      await using theirs = await apache(directory.path)
+      const { nameServer } = theirs
+      await using member = await java.join({ nameServer, topic, group: 'readers' })
+      for (const [index, row] of await arrived(member, 0, COUNT)) assert.equal(row.queueId, index % queues)
+      await java.produce({ nameServer, topic, group: 'writers', from: COUNT, count: queues, bytes: 100 })
+      await stopped(theirs.server)
+    }
+    await using store = await MessageStore.open({ directory: directory.path })
+    assert.equal((await Array.fromAsync(store.log())).length, COUNT + queues)
   })
 
   it("written by Apache's broker is served by ours message for message", () => move(apache, stopped, native))

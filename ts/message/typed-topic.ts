@@ -6,7 +6,7 @@ import type { MessageInit } from './message.js'
 import { Message } from './message.js'
 import type { MessageExt } from './message-ext.js'
 import type { StandardSchema } from './schema.js'
-import type { Deserializer, Serializer } from './serializer.js'
+import type { Deserializer, MessageBody, Serializer } from './serializer.js'
 import { serialize } from './serializer.js'
 
 /**
@@ -218,12 +218,21 @@ export function nameOf(topic: string | AnyTopic): string {
  *   invalid
  */
 export function definedMessage(init: Omit<MessageInit<unknown>, 'topic'>, topic: AnyTopic): Message {
-  const schema = topic['~schemas'].of(init.tags)
-  if (schema === undefined) throw new InvalidArgumentError(unknownTag(topic, init.tags))
   // Body and topic are replaced, which saves a copy of the fields.
-  const message = new Message(init as MessageInit, serialize(schema, init.body, topic.name))
+  const message = new Message(init as MessageInit, definedBody(topic, init.tags, init.body))
   message.topic = topic.name
   return message
+}
+
+/**
+ * Serializes a value for a topic's definition. Its serializer may reuse the buffer in its next call.
+ *
+ * @throws InvalidArgumentError if the topic does not have the tag, or its schema rejects the value
+ */
+export function definedBody(topic: AnyTopic, tag: string | undefined, value: unknown): MessageBody {
+  const schema = topic['~schemas'].of(tag)
+  if (schema === undefined) throw new InvalidArgumentError(unknownTag(topic, tag))
+  return serialize(schema, value, topic.name)
 }
 
 /** An option that takes a topic's name or its definition. */

@@ -1,6 +1,6 @@
 import { checkedStoreIn } from '../data-directory/log.js'
 import { type NativeVerifyReport, rebuildStore, verifyStore, writeLiteQueues } from '../native.js'
-import { storeError } from './message-store.js'
+import { storeError } from './store-error.js'
 
 /** The result of verifying a stopped store. */
 export type VerifyReport = NativeVerifyReport

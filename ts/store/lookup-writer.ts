@@ -1,7 +1,7 @@
 import { viewOf } from '../message/message-ext.js'
 import { writeText } from '../message/repeated-text.js'
 
-const HEAD_BYTES = 28
+const HEAD_BYTES = 36
 const REUSED_BYTES = 1_024
 /** UTF-8 needs at most so many bytes for a UTF-16 unit. */
 const MAX_UNIT_BYTES = 3
@@ -13,7 +13,14 @@ const reusedView = viewOf(reused)
  * The request of a lookup, which is valid until the next call. The addon reads it in less time than separate arguments.
  * Its layout is documented in `crates/node/src/store_read.rs`.
  */
-export function writeLookup(topic: string, key: string, maxCount: number, begin: number, end: number): Buffer {
+export function writeLookup(
+  topic: string,
+  key: string,
+  maxCount: number,
+  begin: number,
+  end: number,
+  before: number
+): Buffer {
   const maxBytes = HEAD_BYTES + MAX_UNIT_BYTES * (topic.length + key.length)
   const request = maxBytes <= REUSED_BYTES ? reused : Buffer.allocUnsafe(maxBytes)
   const view = request === reused ? reusedView : viewOf(request)
@@ -21,8 +28,9 @@ export function writeLookup(topic: string, key: string, maxCount: number, begin:
   const keyEnd = writeText(request, topicEnd, key)
   view.setFloat64(0, begin, true)
   view.setFloat64(8, end, true)
-  view.setUint32(16, maxCount, true)
-  view.setUint32(20, topicEnd - HEAD_BYTES, true)
-  view.setUint32(24, keyEnd - topicEnd, true)
+  view.setFloat64(16, before, true)
+  view.setUint32(24, maxCount, true)
+  view.setUint32(28, topicEnd - HEAD_BYTES, true)
+  view.setUint32(32, keyEnd - topicEnd, true)
   return request
 }

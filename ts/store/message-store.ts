@@ -1,67 +1,54 @@
 import { dirname, join } from 'node:path'
 import Long from 'long'
 import { LOG_OWNER } from '../data-directory/files.js'
-import { ClientStateError, ConfigError, InvalidArgumentError, StoreError, toError } from '../errors.js'
-import { mustYield, ownTurn } from '../event-loop.js'
-import { Fields } from '../message/fields.js'
+import { ClientStateError, ConfigError, InvalidArgumentError, OffsetConflictError, StoreError } from '../errors.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
 import { type LongLike, toLong } from '../message/record.js'
+import { type AnyTopic, type NameOr, type TopicDefinition, nameOf } from '../message/typed-topic.js'
 import { type NativeLock, type NativeMessageStore, type NativeStoredQueue, openMessageStore } from '../native.js'
 import { readOptions } from '../options.js'
-import {
-  checkObject,
-  checkQueue,
-  checkText,
-  checkTexts,
-  checkTime,
-  checkWellFormed,
-  limit,
-  refuse
-} from './arguments.js'
+import { checkQueue, checkText, checkWellFormed, limit, refuse, tagsOf, timeOf } from './arguments.js'
+import { checkGetRequest, checkQueryRequest, expectedOffsetOf, offsetOf, placeOf, readRange } from './call-options.js'
 import { filesUnder } from './files.js'
 import { FlushWaiter } from './flush-waiter.js'
+import { ANY_QUEUE, Followers, keyOfQueue } from './followers.js'
 import { type Host, hostBytes, splitHost } from './host.js'
 import { writeLookup } from './lookup-writer.js'
+import { type Sequence, messagesOf, reportGap } from './loops.js'
 import { type MessageStoreOptions, STORE_OPTIONS, type StoreSettings } from './options.js'
-import { PutWriter } from './put-writer.js'
+import { type HeadFields, PutWriter } from './put-writer.js'
 import { type Read, type ReadResult, RecordReader } from './record-reader.js'
-import {
-  GET_STATUSES,
-  type GetMessageResult,
-  type GetRequest,
-  type PutMessageStatus,
-  PutResult,
-  type QueryMessageResult,
-  type QueryRequest,
-  type Range,
-  type StoreMessage,
-  type StoreStats,
-  type StoredQueue
+import { GetResult, type PutResult, QueryResult } from './results.js'
+import { attempt, rethrow, storeError } from './store-error.js'
+import type {
+  GetMessageResult,
+  GetRequest,
+  PutMessageStatus,
+  PutOptions,
+  QueryMessageResult,
+  QueryRequest,
+  Range,
+  Storable,
+  StoreStats,
+  StoredMessage,
+  StoredQueue,
+  TruncateResult
 } from './types.js'
+import { WriterWatch } from './writer-watch.js'
 
-const GET_FIELDS = new Fields('a get', [
-  'topic',
-  'queueId',
-  'offset',
-  'maxCount',
-  'maxBytes',
-  'tags'
-] satisfies (keyof GetRequest)[])
 const NO_TOPIC = 0xffffffff
 const DEFAULT_COUNT = 32
 const DEFAULT_BYTES = 256 * 1024
 /** Messages read at a time by an iteration. */
 const ITERATION_COUNT = 256
-/** The addon adds this to the status of a get that has passed damaged messages. */
-const DAMAGED = 0x100
 
 /**
- * Reads and writes Apache's store files in this process, without a broker.
+ * An append-only log in this process, without a broker. It has Apache's files, so a broker can serve its directory.
  *
  * Puts and gets run synchronously on the calling thread: a put copies to the page cache, and a get reads memory-mapped
- * files. Only opening, closing and flushing use other threads.
+ * files. Only opening, closing, flushing and truncating use other threads.
  *
  * ```ts
  * await using store = await MessageStore.open({ directory: 'data' })
@@ -87,6 +74,9 @@ export class MessageStore {
   #writer: PutWriter | undefined = new PutWriter()
   readonly #reader = new RecordReader()
   readonly #flush: FlushWaiter
+  readonly #followers = new Followers()
+  /** Only a read-only store has one. */
+  readonly #watch: WriterWatch | undefined
   /**
    * Topic handles. Per-queue handles would add an indirection, which is an extra memory access when there are many
    * topics.
@@ -96,6 +86,8 @@ export class MessageStore {
   #end = 0
   /** Whether the last put waits for the flush. */
   #waits = false
+  /** Resolves when all truncations so far have ended. */
+  #truncations: Promise<void> | undefined
   #closed: Promise<void> | undefined
 
   private constructor(
@@ -117,26 +109,34 @@ export class MessageStore {
     this.#syncFlushTimeoutMs = settings.syncFlushTimeoutMs
     this.#end = toLongOf(native.positions().max).toNumber()
     this.#flush = new FlushWaiter(position => this.#waitFlushed(position))
+    if (this.readOnly) this.#watch = new WriterWatch(native, this.directory, () => this.#followers.wakeAll())
+    // The writer may have flushed since the store was opened.
+    void this.#watch?.catchUp()
   }
 
   /**
-   * Opens or creates a store. Resolves when recovery is complete. With `readOnly`, recovery runs only in memory.
+   * Opens or creates a store. Resolves when recovery is complete.
+   *
+   * With `readOnly`, recovery runs only in memory, and a store or a broker may write meanwhile. The store then sees
+   * what that writer has flushed, in whole batches, and keeps up with it in the background.
    *
    * @throws ConfigError if an option is unknown or invalid
-   * @throws StoreError if another process has locked the directory, it cannot be read or written, its log is missing,
-   *   its file sizes differ from the options, or recovery would have to truncate acknowledged messages
+   * @throws StoreError if another writer has locked the directory, it cannot be read or written, its log is missing,
+   *   its file sizes differ from the options, or recovery would have to truncate acknowledged messages. With
+   *   `readOnly`, also if Apache's broker or a replica is running on it
    */
   static async open(options: MessageStoreOptions): Promise<MessageStore> {
     const settings = readOptions('MessageStore', STORE_OPTIONS, options ?? {})
     if (settings.directory === '') throw new ConfigError('MessageStore needs the option directory')
     const { ip, port } = splitHost('storeHost', settings.storeHost)
     const { commitLogFileBytes, consumeQueueFileBytes, fileReservedTimeHours, diskFullRatio } = settings
-    const openWith = (logDirectory: string): Promise<NativeMessageStore> =>
+    const openWith = (logDirectory: string, isReplica: boolean): Promise<NativeMessageStore> =>
       openMessageStore(
         {
           directory: settings.directory,
           logDirectory,
           readOnly: settings.readOnly,
+          isReplica,
           syncFlush: settings.flushDiskType === 'SYNC_FLUSH',
           ...(commitLogFileBytes === undefined ? {} : { commitLogFileBytes }),
           ...(consumeQueueFileBytes === undefined ? {} : { consumeQueueFileBytes }),
@@ -150,9 +150,11 @@ export class MessageStore {
         progress => settings.onRecovery?.(progress)
       )
     const { checkedStoreIn, claimLog, withLogLock } = await import('../data-directory/log.js')
+    const { readRecord } = await import('../data-directory/record.js')
     // A broker may have kept the log of this directory on another disk.
     const paths = attempt(() => checkedStoreIn(settings.directory))
-    const open = (): Promise<NativeMessageStore> => openWith(paths.log)
+    const isReplica = attempt(() => readRecord(paths.root))?.role === 'replica'
+    const open = (): Promise<NativeMessageStore> => openWith(paths.log, isReplica)
     if (settings.readOnly) return new MessageStore(await open().catch(rethrow), settings, paths.log, undefined)
     const { opened, lock } = await withLogLock(paths, open).catch(rethrow)
     // A store opens on a full disk too, and its next opening tries again.
@@ -161,26 +163,35 @@ export class MessageStore {
   }
 
   /**
-   * Stores a message. Resolves immediately with `ASYNC_FLUSH`, and once the message is on disk with `SYNC_FLUSH`. All
-   * puts of one tick share an fdatasync. A message without a unique id (`UNIQ_KEY`) gets one, as from a producer.
+   * Stores what a producer can send: a message, or a list as {@link putBatch} does. Resolves immediately with
+   * `ASYNC_FLUSH`, and once the message is on disk with `SYNC_FLUSH`. All puts of one tick share an fdatasync. A
+   * message without a unique id (`UNIQ_KEY`) gets one, as from a producer.
    *
    * If the fdatasync exceeds `syncFlushTimeoutMs`, the message is still stored and the status is `FLUSH_DISK_TIMEOUT`.
    * A message with `waitStoreMsgOK: false` does not wait for the disk (`store/CommitLog.java#handleDiskFlush`), and is
    * flushed within `flushIntervalMs`.
    *
-   * @throws InvalidArgumentError if the message is invalid; nothing is stored
+   * @throws InvalidArgumentError if the message is invalid, or has a delay, a `deduplicationId`, a `priority` or a
+   *   `liteTopic`, which need a broker; nothing is stored
+   * @throws OffsetConflictError if the queue does not end at `expectedOffset`; nothing is stored
    * @throws StoreError if the write failed, or if the fdatasync failed, in which case the message is readable but may
    *   not be on disk
    */
-  async put(message: StoreMessage): Promise<PutResult> {
-    const result = this.append(message)
+  put<Topic extends AnyTopic>(messages: readonly Storable<Topic>[], options?: PutOptions): Promise<PutResult[]>
+  put<Topic extends AnyTopic>(message: Storable<Topic>, options?: PutOptions): Promise<PutResult>
+  async put(message: Storable | readonly Storable[], options?: PutOptions): Promise<PutResult | PutResult[]> {
+    if (isList(message)) return this.putBatch(message, options)
+    const result = this.append(message, options)
     if (this.#waitsForDisk && this.#waits) setStatus(result, await this.#flush.until(this.#end))
     return result
   }
 
   /** Stores all of the messages or none. Otherwise the same as {@link put}. */
-  async putBatch(messages: readonly StoreMessage[]): Promise<PutResult[]> {
-    const results = this.appendBatch(messages)
+  async putBatch<Topic extends AnyTopic>(
+    messages: readonly Storable<Topic>[],
+    options?: PutOptions
+  ): Promise<PutResult[]> {
+    const results = this.appendBatch(messages, options)
     if (this.#waitsForDisk && this.#waits && results.length > 0) {
       const status = await this.#flush.until(this.#end)
       for (const result of results) setStatus(result, status)
@@ -194,33 +205,77 @@ export class MessageStore {
    *
    * @throws the errors of {@link put}
    */
-  append(message: StoreMessage): PutResult {
+  append<Topic extends AnyTopic>(message: Storable<Topic>, options?: PutOptions): PutResult {
     this.#writable()
+    const expectedOffset = options === undefined ? undefined : expectedOffsetOf(options)
     const writer = this.#takeWriter()
     try {
-      const msgId = writer.write(this.#topicFor(message), message, Date.now())
-      this.#store(writer)
-      return writer.result(0, msgId, message.storeHost ?? this.#host)
+      const head = this.#write(writer, message, Date.now())
+      this.#store(writer, head, expectedOffset)
+      return writer.result(0, writer.content.msgId, head.storeHost ?? this.#host)
     } finally {
       this.#writer = writer
     }
   }
 
   /** Stores all of the messages in the page cache or none. Otherwise the same as {@link append}. */
-  appendBatch(messages: readonly StoreMessage[]): PutResult[] {
+  appendBatch<Topic extends AnyTopic>(messages: readonly Storable<Topic>[], options?: PutOptions): PutResult[] {
     this.#writable()
     if (!Array.isArray(messages)) refuse('messages', 'an array', messages)
+    const expectedOffset = options === undefined ? undefined : expectedOffsetOf(options)
     if (messages.length === 0) return []
     const writer = this.#takeWriter()
     try {
       const nowMs = Date.now()
       const ids: string[] = []
-      for (const message of messages) ids.push(writer.write(this.#topicFor(message), message, nowMs))
-      this.#store(writer)
-      return ids.map((id, i) => writer.result(i, id, messages[i]!.storeHost ?? this.#host))
+      const heads: HeadFields[] = []
+      let firstQueue: string | undefined
+      for (const message of messages) {
+        const head = this.#write(writer, message, nowMs)
+        ids.push(writer.content.msgId)
+        heads.push(head)
+        if (expectedOffset === undefined) continue
+        const queue = keyOfQueue(writer.content.topic, head.queueId ?? 0)
+        if (queue === (firstQueue ??= queue)) continue
+        throw new InvalidArgumentError(`a put with expectedOffset is for one queue, not for ${firstQueue} and ${queue}`)
+      }
+      this.#store(writer, heads[0]!, expectedOffset)
+      return ids.map((id, i) => writer.result(i, id, heads[i]!.storeHost ?? this.#host))
     } finally {
       this.#writer = writer
     }
+  }
+
+  /** Adds a message to a put, and returns the fields of its head. */
+  #write(writer: PutWriter, message: object, nowMs: number): HeadFields {
+    const { content } = writer
+    content.read(message, nowMs)
+    const head: HeadFields = message
+    const { queueId = 0 } = head
+    checkQueue(content.topic, queueId)
+    writer.write(this.#topics.get(content.topic) ?? this.#addTopic(content.topic), queueId, head, nowMs)
+    if (!this.#followers.isEmpty) this.#followers.wakeFor(content.topic, queueId)
+    return head
+  }
+
+  /**
+   * Drops the messages of a queue before an offset, for good. The other messages keep their offsets. It first flushes
+   * the store, so a snapshot that was put before is on disk by then.
+   *
+   * Before it resolves, it deletes the oldest files of the commit log, as far as no queue has a message left in them.
+   *
+   * @throws InvalidArgumentError if the queue has not reached `before`
+   * @throws StoreError if a file cannot be written or deleted; the call can be repeated
+   */
+  async truncate(topic: string | AnyTopic, queueId: number, before: LongLike): Promise<TruncateResult> {
+    this.#writable()
+    const name = nameOf(topic)
+    checkQueue(name, queueId)
+    checkWellFormed(name)
+    const truncated = this.#native.truncate(name, queueId, offsetOf('before', before)).catch(rethrow)
+    // Its caller gets its error.
+    this.#truncations = Promise.allSettled([this.#truncations, truncated]).then(() => undefined)
+    return truncated
   }
 
   /** The empty writer, or a new one for a re-entrant put. */
@@ -253,34 +308,26 @@ export class MessageStore {
    * those that you keep. Compressed bodies are decompressed; if that fails, the message keeps its stored body and the
    * `COMPRESSED` bit of its `sysFlag`.
    *
-   * @throws InvalidArgumentError if the request is invalid
+   * @throws InvalidArgumentError if a value of the request is invalid, ConfigError if a name is unknown
+   * @throws ProtocolError if the topic is a definition, and a message does not fit it
    * @throws StoreError if a file cannot be read or a record is corrupt
    */
+  get<Topic extends AnyTopic>(request: GetRequest<Topic>): GetMessageResult<StoredMessage<Topic>>
   get(request: GetRequest): GetMessageResult {
     this.#open()
-    checkObject('request', request)
-    GET_FIELDS.check(request)
-    const { topic, queueId = 0, maxCount = DEFAULT_COUNT, maxBytes = DEFAULT_BYTES } = request
-    const { low, high } = toLong('offset', request.offset)
-    if (request.tags !== undefined) checkTexts('tags', request.tags)
-    const tags = typeof request.tags === 'string' ? [request.tags] : (request.tags as string[] | undefined)
+    checkGetRequest(request)
+    const { queueId = 0, maxCount = DEFAULT_COUNT, maxBytes = DEFAULT_BYTES } = request
+    const topic = nameOf(request.topic)
+    const place = placeOf('offset', request.offset)
+    const { low, high } = typeof place === 'number' ? this.offsetByTime(topic, queueId, place) : place
+    const tags = tagsOf(request.tags)
     const number = this.#find(topic, queueId)
-    if (number === NO_TOPIC) {
-      const zero = Long.ZERO
-      return { status: 'NO_MATCHED_LOGIC_QUEUE', messages: [], nextBeginOffset: zero, minOffset: zero, maxOffset: zero }
-    }
+    if (number === NO_TOPIC) return GetResult.ofMissingQueue()
     const [count, bytes] = [limit('maxCount', maxCount), limit('maxBytes', maxBytes)]
-    const { status, messages, next, min, max } = this.#read((slab, at, nextSlab) =>
+    const found = this.#read((slab, at, nextSlab) =>
       this.#get(slab, at, nextSlab, number, queueId, low, high, count, bytes, tags)
     )
-    const result = {
-      status: GET_STATUSES[status % DAMAGED]!,
-      messages,
-      nextBeginOffset: next,
-      minOffset: min,
-      maxOffset: max
-    }
-    return status < DAMAGED ? result : { ...result, damaged: true }
+    return parsedBy(request.topic, new GetResult(found))
   }
 
   /** Reads the message with a commit log offset or an `offsetMsgId`. Returns `undefined` if no message starts there. */
@@ -292,27 +339,39 @@ export class MessageStore {
   }
 
   /**
-   * Looks messages up in the index by key or unique id.
+   * Looks up the newest messages with a key or unique id. If the result `hasMore`, `before` leads to the older ones.
    *
    * It finds all earlier puts, and first indexes those that the index lacks. A writable store does so for up to 512 MiB
    * of the commit log, and a read-only store for all of it, in memory.
    *
-   * @throws InvalidArgumentError if the request is invalid
+   * @throws InvalidArgumentError if a value of the request is invalid, ConfigError if a name is unknown
+   * @throws ProtocolError if the topic is a definition, and a message does not fit it
    * @throws StoreError if the index is further behind or cannot be written, or if a file cannot be read
    */
+  query<Topic extends AnyTopic>(request: QueryRequest<Topic>): QueryMessageResult<StoredMessage<Topic>>
   query(request: QueryRequest): QueryMessageResult {
     this.#open()
-    checkObject('request', request)
-    const { topic, key, maxCount = DEFAULT_COUNT, begin = 0, end = Number.MAX_SAFE_INTEGER } = request
+    checkQueryRequest(request)
+    const { key, maxCount = DEFAULT_COUNT, begin = 0, end = Infinity } = request
+    const topic = nameOf(request.topic)
     checkText('topic', topic)
     if (typeof key !== 'string' || key === '') refuse('key', 'a non-empty string', key)
-    checkTime('begin', begin)
-    checkTime('end', end)
-    const lookup = writeLookup(topic, key, limit('maxCount', maxCount), begin, end)
-    const found = this.#read((slab, at, nextSlab) => this.#query(slab, at, nextSlab, lookup))
-    const { messages, status: surplus, next, min } = found
-    if (messages.length > 1) messages.sort((a, b) => a.commitLogOffset.compare(b.commitLogOffset)).splice(0, surplus)
-    return { messages, indexLastUpdateTimestamp: min.toNumber(), indexLastUpdatePhyOffset: next }
+    const count = limit('maxCount', maxCount)
+    const before = request.before === undefined ? Infinity : offsetOf('before', request.before)
+    const tags = tagsOf(request.tags)
+    // One further message shows whether there are more.
+    const lookup = writeLookup(
+      topic,
+      key,
+      limit('maxCount', count + 1),
+      timeOf('begin', begin),
+      timeOf('end', end),
+      before
+    )
+    const found = this.#read((slab, at, nextSlab) =>
+      tags === undefined ? this.#query(slab, at, nextSlab, lookup) : this.#query(slab, at, nextSlab, lookup, tags)
+    )
+    return parsedBy(request.topic, new QueryResult(found, count))
   }
 
   /**
@@ -321,22 +380,27 @@ export class MessageStore {
    *
    * @throws InvalidArgumentError if the queue, the time or the boundary is invalid
    */
-  offsetByTime(topic: string, queueId: number, timestampMs: number, boundary: 'lower' | 'upper' = 'lower'): Long {
+  offsetByTime(
+    topic: string | AnyTopic,
+    queueId: number,
+    time: Date | number,
+    boundary: 'lower' | 'upper' = 'lower'
+  ): Long {
     this.#open()
-    checkTime('timestampMs', timestampMs)
+    const timestampMs = timeOf('time', time)
     if (boundary !== 'lower' && boundary !== 'upper') refuse('boundary', "'lower' or 'upper'", boundary)
-    const number = this.#find(topic, queueId)
+    const number = this.#find(nameOf(topic), queueId)
     if (number === NO_TOPIC) return Long.ZERO
     return toLongOf(attempt(() => this.#native.offsetByTime(number, queueId, timestampMs, boundary === 'upper')))
   }
 
   /** Returns the oldest retained offset of a queue, or 0 if the queue does not exist. */
-  minOffset(topic: string, queueId = 0): Long {
+  minOffset(topic: string | AnyTopic, queueId = 0): Long {
     return this.#offsets(topic, queueId)?.minOffset ?? Long.ZERO
   }
 
   /** Returns the offset that the next message in a queue will get, or 0 if the queue does not exist. */
-  maxOffset(topic: string, queueId = 0): Long {
+  maxOffset(topic: string | AnyTopic, queueId = 0): Long {
     return this.#offsets(topic, queueId)?.maxOffset ?? Long.ZERO
   }
 
@@ -352,58 +416,91 @@ export class MessageStore {
     return [...new Set(this.queues().map(({ topic }) => topic))]
   }
 
-  /** Iterates over the messages of a queue. Skips deleted messages, and damaged ones with a process warning. */
-  async *queue(topic: string, queueId = 0, range: Range = {}): AsyncGenerator<MessageExt, void, void> {
-    checkObject('range', range)
-    const end = range.to === undefined ? this.maxOffset(topic, queueId) : toLong('to', range.to)
-    let offset = range.from === undefined ? this.minOffset(topic, queueId) : toLong('from', range.from)
-    while (offset.lt(end)) {
-      const { messages, nextBeginOffset, damaged } = this.get({ topic, queueId, offset, maxCount: ITERATION_COUNT })
-      if (damaged === true) {
-        const which = `${offset.toString()} to ${nextBeginOffset.subtract(1).toString()} in queue ${queueId} of topic ${topic}`
-        process.emitWarning(`the messages ${which} are damaged and were skipped; \`store verify\` names the file`)
-      }
-      for (const message of messages) {
-        if (message.queueOffset.gte(end)) return
-        if (mustYield()) await ownTurn()
-        yield message
-      }
-      if (nextBeginOffset.lte(offset)) return
-      offset = nextBeginOffset
-      if (mustYield()) await ownTurn()
+  /**
+   * Iterates over the messages of a queue, which need not exist yet. It skips damaged messages with a process warning,
+   * and deleted ones too unless it follows.
+   *
+   * @throws InvalidArgumentError if a value of the range is invalid, ConfigError if a name is unknown
+   * @throws ProtocolError if the topic is a definition, and a message does not fit it
+   * @throws StoreError if a file cannot be read, or if the loop follows and the next messages have been deleted
+   */
+  queue<Topic extends AnyTopic>(
+    topic: NameOr<Topic>,
+    queueId?: number,
+    range?: Range
+  ): AsyncGenerator<StoredMessage<Topic>, void, void>
+  queue(topic: string | TopicDefinition, queueId = 0, range: Range = {}): AsyncGenerator<MessageExt, void, void> {
+    return this.#loop(() => this.#queueSequence(topic, queueId, range))
+  }
+
+  #queueSequence(given: string | TopicDefinition, queueId: number, givenRange: Range): Sequence {
+    const range = readRange('queue()', givenRange)
+    const topic = nameOf(given)
+    return {
+      range,
+      bounds: () => [this.minOffset(topic, queueId), this.maxOffset(topic, queueId)],
+      offsetAt: timeMs => this.offsetByTime(topic, queueId, timeMs),
+      read: offset => {
+        const result = this.get({ topic, queueId, offset, maxCount: ITERATION_COUNT, tags: range.tags })
+        reportGap(topic, queueId, offset, result, range.follow)
+        return { messages: result.messages, next: result.nextBeginOffset }
+      },
+      offsetOf: message => message.queueOffset,
+      pick: message => (typeof given === 'string' ? message : given.read(message)),
+      wait: () => this.#wait(keyOfQueue(topic, queueId), range.signal),
+      isClosed: () => this.#closed !== undefined
     }
   }
 
   /**
-   * Iterates over the commit log: the messages of all queues, and prepared transaction messages.
+   * Iterates over the commit log: the messages of all queues that were not truncated, and prepared transaction
+   * messages.
    *
-   * @throws InvalidArgumentError if no record starts at `from`
+   * @throws InvalidArgumentError if a value of the range is invalid, or no record starts at `from`; ConfigError if a
+   *   name is unknown
    * @throws StoreError if a file cannot be read or a record is corrupt
    */
-  async *log(range: Range = {}): AsyncGenerator<MessageExt, void, void> {
-    this.#open()
-    checkObject('range', range)
-    const { min, max } = this.#native.positions()
-    const end = range.to === undefined ? toLongOf(max) : toLong('to', range.to)
-    let position = range.from === undefined ? toLongOf(min) : toLong('from', range.from)
-    let isGiven = range.from !== undefined
-    while (position.lt(end)) {
-      this.#open()
-      const { low, high } = position
-      const { messages, next } = this.#read(
-        (slab, at, nextSlab) => this.#native.readLog(slab, at, nextSlab, low, high, ITERATION_COUNT, DEFAULT_BYTES),
-        isGiven
-      )
-      isGiven = false
-      for (const message of messages) {
-        if (message.commitLogOffset.gte(end)) return
-        if (mustYield()) await ownTurn()
-        yield message
-      }
-      if (next.lte(position)) return
-      position = next
-      if (mustYield()) await ownTurn()
+  log(range: Range = {}): AsyncGenerator<MessageExt, void, void> {
+    return this.#loop(() => this.#logSequence(range))
+  }
+
+  #logSequence(givenRange: Range): Sequence {
+    const range = readRange('log()', givenRange)
+    const { from, tags, signal } = range
+    return {
+      range,
+      bounds: () => {
+        const { min, max } = this.#native.positions()
+        return [toLongOf(min), toLongOf(max)]
+      },
+      offsetAt: timeMs => toLongOf(attempt(() => this.#native.positionByTime(timeMs))),
+      read: position => {
+        this.#open()
+        const { low, high } = position
+        return this.#read(
+          (slab, at, nextSlab) => this.#native.readLog(slab, at, nextSlab, low, high, ITERATION_COUNT, DEFAULT_BYTES),
+          position === from
+        )
+      },
+      offsetOf: message => message.commitLogOffset,
+      pick: message => (tags === undefined || tags.includes(message.tags ?? '') ? message : undefined),
+      wait: () => this.#wait(ANY_QUEUE, signal),
+      isClosed: () => this.#closed !== undefined
     }
+  }
+
+  #loop(begin: () => Sequence): AsyncGenerator<MessageExt, void, void> {
+    const watch = this.#watch
+    const beginIfOpen = (): Sequence => {
+      this.#open()
+      return begin()
+    }
+    return messagesOf(beginIfOpen, watch && (() => watch.catchUp()))
+  }
+
+  #wait(key: string, signal: AbortSignal | undefined): Promise<void> {
+    const wait = (): Promise<void> => this.#followers.wait(key, signal)
+    return this.#watch?.during(wait) ?? wait()
   }
 
   /** Returns the sizes and offsets of the store and each of its queues. */
@@ -435,16 +532,25 @@ export class MessageStore {
   }
 
   /**
-   * Flushes the store and unlocks the directory. Other methods throw afterwards. Idempotent.
+   * Flushes the store and unlocks the directory. The loops that follow end, and other calls throw afterwards.
+   * Idempotent.
    *
-   * @throws StoreError if the flush failed; the next open runs recovery
+   * @throws StoreError if the flush failed, or the topics could not be listed for a broker; the next open repairs that
    */
   close(): Promise<void> {
-    this.#closed ??= this.#native
-      .close()
-      .catch(rethrow)
-      .finally(() => this.#logLock?.release())
+    this.#closed ??= this.#close()
     return this.#closed
+  }
+
+  async #close(): Promise<void> {
+    this.#followers.wakeAll()
+    const inFlight = this.#watch?.close() ?? this.#truncations
+    if (inFlight !== undefined) await inFlight
+    try {
+      await this.#native.close().catch(rethrow)
+    } finally {
+      this.#logLock?.release()
+    }
   }
 
   /** The same as {@link close}, for `await using`. */
@@ -461,11 +567,18 @@ export class MessageStore {
     if (this.readOnly) throw new ClientStateError('the message store was opened read-only')
   }
 
-  #store(writer: PutWriter): void {
+  /** @param head of a message in the queue that has to end at `expectedOffset` */
+  #store(writer: PutWriter, head: HeadFields, expectedOffset: number | undefined): void {
+    const { bytes, used } = writer
+    let actualOffset: number | null
     try {
-      this.#put(writer.bytes, writer.used)
+      actualOffset = expectedOffset === undefined ? this.#put(bytes, used) : this.#put(bytes, used, expectedOffset)
     } catch (error) {
       throw storeError(error)
+    }
+    if (expectedOffset !== undefined && actualOffset !== null) {
+      const expected = Long.fromNumber(expectedOffset)
+      throw new OffsetConflictError(writer.content.topic, head.queueId ?? 0, expected, Long.fromNumber(actualOffset))
     }
     this.#end = writer.end
     this.#waits = writer.waits
@@ -479,18 +592,10 @@ export class MessageStore {
     }
   }
 
-  /** The handle of a message's topic. The put creates its queue if necessary. */
-  #topicFor(message: StoreMessage): number {
-    checkObject('message', message)
-    const { topic, queueId = 0 } = message
-    checkQueue(topic, queueId)
-    const known = this.#topics.get(topic)
-    if (known !== undefined) return known
+  /** Gives the topic of a put its handle. The put checks the name, and creates the queue. */
+  #addTopic(topic: string): number {
     checkWellFormed(topic)
-    return this.#remember(
-      topic,
-      attempt(() => this.#native.topic(topic, queueId))
-    )
+    return this.#remember(topic, this.#native.topic(topic))
   }
 
   /** The handle of a topic, whether or not it has this queue, or `NO_TOPIC`. */
@@ -508,9 +613,9 @@ export class MessageStore {
     return number
   }
 
-  #offsets(topic: string, queueId: number): StoredQueue | undefined {
+  #offsets(topic: string | AnyTopic, queueId: number): StoredQueue | undefined {
     this.#open()
-    const number = this.#find(topic, queueId)
+    const number = this.#find(nameOf(topic), queueId)
     const queue = number === NO_TOPIC ? null : attempt(() => this.#native.offsets(number, queueId))
     return queue === null ? undefined : storedQueue(queue)
   }
@@ -519,6 +624,19 @@ export class MessageStore {
 /** Whether a key is one of a message's keys, or its unique key. */
 export function hasKey(message: MessageExt, key: string): boolean {
   return message.msgId === key || (message.keys?.split(KEY_SEPARATOR).includes(key) ?? false)
+}
+
+function isList(given: Storable | readonly Storable[]): given is readonly Storable[] {
+  return Array.isArray(given)
+}
+
+/** Gives the messages of a result their values, if the topic is a definition. */
+function parsedBy<Result extends { readonly messages: MessageExt[] }>(
+  topic: string | TopicDefinition,
+  result: Result
+): Result {
+  if (typeof topic !== 'string') for (const message of result.messages) topic.read(message)
+  return result
 }
 
 function storedQueue({ topic, queueId, minOffset, maxOffset }: NativeStoredQueue): StoredQueue {
@@ -531,23 +649,4 @@ function setStatus(result: PutResult, status: PutMessageStatus): void {
 
 function toLongOf(value: bigint): Long {
   return toLong('offset', value)
-}
-
-/** Wraps an addon exception in an error of this package. `isGiven` means that the requested value came from the caller. */
-export function storeError(thrown: unknown, isGiven = true): Error {
-  const error = toError(thrown) as NodeJS.ErrnoException
-  const Class = isGiven && error.code === 'InvalidArg' ? InvalidArgumentError : StoreError
-  return new Class(error.message, { cause: error })
-}
-
-function rethrow(thrown: unknown): never {
-  throw storeError(thrown)
-}
-
-function attempt<T>(call: () => T): T {
-  try {
-    return call()
-  } catch (error) {
-    throw storeError(error)
-  }
 }

@@ -19,7 +19,7 @@ export const STORE_OPTIONS = {
     if (typeof given === 'string' && given !== '' && !given.includes('\n')) return given
     throw new ConfigError(`option ${key} must be a directory path, not ${quoted(given)}`)
   }),
-  /** Opens a stopped store without writing, creating or locking any file. @default false */
+  /** Opens the store without writing, creating or locking any file, also beside a writer. @default false */
   readOnly: bool(false),
   /**
    * With `'SYNC_FLUSH'`, `put()` waits for an fdatasync; otherwise only for the page cache [`flushDiskType`].
@@ -32,7 +32,11 @@ export const STORE_OPTIONS = {
    * @default 5000
    */
   syncFlushTimeoutMs: int(5_000, 1, 2 ** 31 - 1),
-  /** Interval of background commit log flushes, in milliseconds [`flushIntervalCommitLog`]. @default 500 */
+  /**
+   * Interval of background commit log flushes, in milliseconds. A read-only store sees a message once it is flushed
+   * [`flushIntervalCommitLog`].
+   * @default 500
+   */
   flushIntervalMs: int(500, 1, 2 ** 31 - 1),
   /**
    * Size of a commit log file, in bytes [`mappedFileSizeCommitLog`].

@@ -1,22 +1,24 @@
-import Long from 'long'
+import type Long from 'long'
+import type { Message } from '../message/message.js'
 import type { MessageExt } from '../message/message-ext.js'
-import { encodeOffsetMessageId } from '../message/message-id.js'
-import { type Host, hostBytes } from './host.js'
 import type { LongLike } from '../message/record.js'
+import type { MessageBody } from '../message/serializer.js'
+import type { AnyTopic, GivenTopic, NameOr, TopicMessage, TopicMessageInit } from '../message/typed-topic.js'
 
-/** A message to store. It can include the fields that a producer or broker would normally set. */
-export interface StoreMessage {
+/** A message to store: a message to send, and the fields that a producer or broker would set. */
+export interface StoreMessage extends StoreFields {
+  /** At most 127 ASCII letters, digits, `_`, `-`, `%` and `|`. */
   readonly topic: string
-  /** @default 0 */
-  readonly queueId?: number | undefined
   /**
    * A string, stored as UTF-8, or bytes. The store does not compress: compress the body yourself and set `sysFlag`
    * accordingly.
    */
-  readonly body: string | Uint8Array
+  readonly body: MessageBody
   readonly tags?: string | undefined
   /** The key or keys to index the message by. */
   readonly keys?: string | readonly string[] | undefined
+  /** It is stored for the consumers of a broker. Only `queueId` chooses the queue. */
+  readonly orderingKey?: string | undefined
   /**
    * Additional properties. Reserved ones are allowed, except those of inner batches (`INNER_NUM`) and light queues
    * (`INNER_MULTI_DISPATCH` with a `%LMQ%` name). `UNIQ_KEY` is generated if missing.
@@ -24,6 +26,17 @@ export interface StoreMessage {
   readonly properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined
   /** An application-defined 32-bit integer. @default 0 */
   readonly flag?: number | undefined
+  /**
+   * With `SYNC_FLUSH`, whether a put waits for the disk. `false` is stored as the property `WAIT`. A batch waits if one
+   * of its messages does. @default true
+   */
+  readonly waitStoreMsgOK?: boolean | undefined
+}
+
+/** The fields of a message to store that a message to send lacks. */
+export interface StoreFields {
+  /** From 0 to 65,535. @default 0 */
+  readonly queueId?: number | undefined
   /** `MessageSysFlag` bits, except those of inner batches. The store sets the IPv6 host bits itself. @default 0 */
   readonly sysFlag?: number | undefined
   /** Milliseconds since 1970. @default now */
@@ -36,12 +49,17 @@ export interface StoreMessage {
   readonly reconsumeTimes?: number | undefined
   /** @default 0 */
   readonly preparedTransactionOffset?: LongLike | undefined
-  /**
-   * With `SYNC_FLUSH`, whether a put waits for the disk. `false` is stored as the property `WAIT`. A batch waits if one
-   * of its messages does. @default true
-   */
-  readonly waitStoreMsgOK?: boolean | undefined
 }
+
+/**
+ * Anything that can be stored. A received or stored message (`MessageExt`) is stored as it is, with its id and its
+ * queue id.
+ */
+export type Storable<Topic extends AnyTopic = AnyTopic> =
+  StoreMessage | Message | MessageExt | (TopicMessageInit<Topic> & StoreFields)
+
+/** A message that was read from a store. It has a `value` if its topic was given as a definition. */
+export type StoredMessage<Topic extends AnyTopic = AnyTopic> = GivenTopic<Topic, MessageExt, TopicMessage<Topic>>
 
 /**
  * The status of a put (`store/PutMessageStatus.java`). `FLUSH_DISK_TIMEOUT` means that the message is stored and
@@ -49,45 +67,13 @@ export interface StoreMessage {
  */
 export type PutMessageStatus = 'PUT_OK' | 'FLUSH_DISK_TIMEOUT'
 
-/** The status and position of a stored message. */
-export class PutResult {
-  /** Whether the message was flushed as `flushDiskType` requires. */
-  readonly status: PutMessageStatus = 'PUT_OK'
-  /** The store time, in milliseconds since 1970. */
-  readonly storeTimestamp: number
-  /** The unique key of the message. */
-  readonly msgId: string
-  readonly #queueLow: number
-  readonly #queueHigh: number
-  readonly #low: number
-  readonly #high: number
-  readonly #host: string | Host
-
-  constructor(at: Int32Array, index: number, storeTimestamp: number, msgId: string, host: string | Host) {
-    this.storeTimestamp = storeTimestamp
-    this.msgId = msgId
-    this.#queueLow = at[index]!
-    this.#queueHigh = at[index + 1]!
-    this.#low = at[index + 2]!
-    this.#high = at[index + 3]!
-    this.#host = host
-  }
-
-  /** The offset in the queue. 0 for prepared and rolled-back messages, which are in no queue. */
-  get queueOffset(): Long {
-    return new Long(this.#queueLow, this.#queueHigh)
-  }
-
-  /** The offset in the commit log. */
-  get commitLogOffset(): Long {
-    return new Long(this.#low, this.#high)
-  }
-
-  /** Encodes the store host and the commit log offset. {@link MessageStore.messageAt} accepts it. */
-  get offsetMsgId(): string {
-    const { address, port } = typeof this.#host === 'string' ? hostBytes('storeHost', this.#host) : this.#host
-    return encodeOffsetMessageId(address, port, this.commitLogOffset)
-  }
+/** The options of a put. */
+export interface PutOptions {
+  /**
+   * The offset that the first message has to get. If its queue ends elsewhere, the put fails with an
+   * `OffsetConflictError`. All messages of the put must be for that queue. @default any
+   */
+  readonly expectedOffset?: LongLike | undefined
 }
 
 /** The values of Apache's `GetMessageStatus`, in the addon's order. */
@@ -106,26 +92,26 @@ export const GET_STATUSES = [
 export type GetMessageStatus = (typeof GET_STATUSES)[number]
 
 /** Which messages to read from a queue. */
-export interface GetRequest {
-  readonly topic: string
+export interface GetRequest<Topic extends AnyTopic = AnyTopic> {
+  readonly topic: NameOr<Topic>
   /** @default 0 */
   readonly queueId?: number | undefined
-  /** The offset of the first message. */
-  readonly offset: LongLike
+  /** The offset of the first message, or a time at or after which it was stored. */
+  readonly offset: LongLike | Date
   /** Maximum number of messages. @default 32 */
   readonly maxCount?: number | undefined
   /** Maximum bytes of stored records. At least one message is returned. @default 262144 */
   readonly maxBytes?: number | undefined
-  /** Only messages with one of these tags. */
+  /** Only messages with one of these tags: a list, or a text such as `A || B`. @default all messages */
   readonly tags?: string | readonly string[] | undefined
 }
 
 /** The messages that a get found. */
-export interface GetMessageResult {
+export interface GetMessageResult<Stored = MessageExt> {
   readonly status: GetMessageStatus
   /** Set if the messages before `nextBeginOffset` are damaged on disk. The status is then `MESSAGE_WAS_REMOVING`. */
   readonly damaged?: true
-  readonly messages: MessageExt[]
+  readonly messages: Stored[]
   /** The offset for the next get. */
   readonly nextBeginOffset: Long
   readonly minOffset: Long
@@ -134,34 +120,62 @@ export interface GetMessageResult {
 }
 
 /** Which messages `query()` finds. */
-export interface QueryRequest {
-  readonly topic: string
+export interface QueryRequest<Topic extends AnyTopic = AnyTopic> {
+  readonly topic: NameOr<Topic>
   /** One of the message's keys, or its unique key. */
   readonly key: string
   /** Maximum number of messages; the newest are returned. @default 32 */
   readonly maxCount?: number | undefined
   /** Only messages that were stored at this time or later, in milliseconds since 1970. @default 0 */
-  readonly begin?: number | undefined
+  readonly begin?: Date | number | undefined
   /** Only messages that were stored at this time or earlier, in milliseconds since 1970. @default no end */
-  readonly end?: number | undefined
+  readonly end?: Date | number | undefined
+  /**
+   * Only messages before this offset of the commit log. For the next older page, pass the `commitLogOffset` of the
+   * first message of a result. @default no limit
+   */
+  readonly before?: LongLike | undefined
+  /** Only messages with one of these tags: a list, or a text such as `A || B`. @default all messages */
+  readonly tags?: string | readonly string[] | undefined
 }
 
 /** The messages that a query found (`QueryMessageResult`). */
-export interface QueryMessageResult {
+export interface QueryMessageResult<Stored = MessageExt> {
   /** In commit log order. */
-  readonly messages: MessageExt[]
+  readonly messages: Stored[]
+  /** Whether older messages match too. See {@link QueryRequest.before}. */
+  readonly hasMore: boolean
   /** The store time of the last indexed message, in milliseconds since 1970, or 0 if there is none. */
   readonly indexLastUpdateTimestamp: number
   /** The commit log offset of the last indexed message. */
   readonly indexLastUpdatePhyOffset: Long
 }
 
-/** A range of offsets in a queue or in the commit log. */
+/**
+ * Which messages a loop reads from a queue or from the commit log. A number is an offset, and a `Date` a store time.
+ */
 export interface Range {
-  /** The first offset. @default the oldest */
-  readonly from?: LongLike | undefined
-  /** The end offset, exclusive. @default the end when iteration starts */
-  readonly to?: LongLike | undefined
+  /** Where to begin. @default the oldest message */
+  readonly from?: LongLike | Date | undefined
+  /**
+   * The loop ends before the first message at or after this.
+   * @default the end when the loop starts, unless it follows
+   */
+  readonly to?: LongLike | Date | undefined
+  /** Only messages with one of these tags: a list, or a text such as `A || B`. @default all messages */
+  readonly tags?: string | readonly string[] | undefined
+  /** Waits for new messages, until the signal fires or the store is closed. @default false */
+  readonly follow?: boolean | undefined
+  /** Ends the loop, without an error. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** What a truncation has done. */
+export interface TruncateResult {
+  /** How many messages the queue has lost. */
+  readonly droppedMessages: number
+  /** The size of the commit log files that were deleted. */
+  readonly freedBytes: number
 }
 
 /** A queue and its offsets. */

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use rocketmq_auth::{AuditKind, AuditLine};
 
-/// Maximum number of files listed in an event.
-const SHOWN_FILES: usize = 10;
+/// Maximum number of files or topics listed in an event.
+const SHOWN_ITEMS: usize = 10;
 
 /// Something that the operator should know and that no response reports.
 #[derive(Debug, Clone)]
@@ -73,6 +73,11 @@ pub enum BrokerEvent {
         topic: &'static str,
         /// How many there are at most.
         count: i64,
+    },
+    /// Queues have messages, but their topics are missing or have fewer queues to read. Reported at startup.
+    MessagesUnreachable {
+        /// Each topic with the number of queues that it needs.
+        topics: Vec<(String, i32)>,
     },
     /// Oneway requests were rejected, which no response can report to their senders. The first is reported immediately,
     /// later ones with the next count.
@@ -247,6 +252,17 @@ impl fmt::Display for BrokerEvent {
                 "{what}, up to {count} in {topic}, are not delivered by this broker: to deliver them, start Apache's broker on this \
                  directory before their files expire"
             ),
+            Self::MessagesUnreachable { topics } => {
+                let needs = |(topic, count): &(String, i32)| format!("{topic} needs {count}");
+                let shown: Vec<_> = topics.iter().take(SHOWN_ITEMS).map(needs).collect();
+                let more = if topics.len() > SHOWN_ITEMS { ", ..." } else { "" };
+                write!(
+                    f,
+                    "no client can read some stored messages, because their topics are missing or have too few queues \
+                     ({}{more}): create those topics or add the queues, or delete the topics",
+                    shown.join(", ")
+                )
+            }
             Self::OnewaysRefused { topic, cause, count } => {
                 write!(f, "refused {count} one-way request{}", if *count == 1 { "" } else { "s" })?;
                 if !topic.is_empty() {
@@ -309,8 +325,8 @@ impl fmt::Display for BrokerEvent {
             Self::ServiceRecovered { service } => write!(f, "the {service} service works again"),
             Self::Repaired { files, cause } => write!(f, "repaired {files}: {cause}"),
             Self::StrayFiles { files } => {
-                let shown: Vec<_> = files.iter().take(SHOWN_FILES).map(|file| file.display().to_string()).collect();
-                let more = if files.len() > SHOWN_FILES { ", ..." } else { "" };
+                let shown: Vec<_> = files.iter().take(SHOWN_ITEMS).map(|file| file.display().to_string()).collect();
+                let more = if files.len() > SHOWN_ITEMS { ", ..." } else { "" };
                 write!(f, "ignoring unknown files in the directories of the store: {}{more}", shown.join(", "))
             }
             Self::ConnectionRefused { peer, cause } => write!(f, "connection from {peer} ended: {cause}"),
@@ -350,6 +366,7 @@ impl BrokerEvent {
             Self::LeftOver { topic, count, .. } => warn!(event = "left_over", topic, count, "{self}"),
             Self::OnewaysRefused { topic, count, .. } => warn!(event = "oneways_refused", topic, count, "{self}"),
             Self::VipPortNotListenedOn { address, .. } => warn!(event = "vip_port_unavailable", %address, "{self}"),
+            Self::MessagesUnreachable { .. } => warn!(event = "messages_unreachable", "{self}"),
             Self::StrayFiles { .. } => warn!(event = "stray_files", "{self}"),
             Self::ConnectionRefused { peer, .. } => warn!(event = "connection_refused", peer, "{self}"),
             Self::MessagesExpired { topic, group, count } | Self::LiteTopicsExpired { topic, group, count } => {

@@ -4,6 +4,7 @@
 //! Imports point down only:
 //!
 //! 1. `role` opens and closes the core, also for `backup` and for the commands in `offline`.
+//!    `embedded` is the store of an application, whose directory `role` may open later.
 //! 2. `ops` and `metrics` are what front ends call, on the parts in `context`.
 //! 3. `group` and `services` own consumer groups and background work, whose states implement `derived`.
 //! 4. `pipeline` is the write path.
@@ -21,6 +22,7 @@ pub mod context;
 mod deduplication;
 mod deletion;
 mod derived;
+pub mod embedded;
 pub mod error;
 pub mod event;
 mod group;

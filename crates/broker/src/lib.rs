@@ -29,6 +29,7 @@ pub use rocketmq_broker_core::config::{
     BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, OwnController, Placement,
     ReplicationConfig,
 };
+pub use rocketmq_broker_core::embedded::{EmbeddedStore, check_queue};
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
 pub use rocketmq_broker_core::metrics::cluster::{ControllerState, controllers_suffice, replicas_suffice};

@@ -5,7 +5,7 @@
 mod file;
 
 use std::collections::{HashMap, HashSet};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,12 +30,43 @@ struct State {
     directories: HashSet<PathBuf>,
     /// Paths that exist below but were removed here.
     removed: HashSet<PathBuf>,
+    /// By directory, the names that it had below when it was first listed. `None` unless the overlay is frozen.
+    listings: Option<HashMap<PathBuf, HashSet<OsString>>>,
+}
+
+impl State {
+    /// Whether a path, or a directory above it, was missing when its parent was first listed.
+    fn has_appeared_later(&self, path: &Path) -> bool {
+        let Some(listings) = &self.listings else { return false };
+        let mut steps = path.ancestors().filter_map(|path| path.parent().zip(path.file_name()));
+        steps.any(|(parent, name)| listings.get(parent).is_some_and(|names| !names.contains(name)))
+    }
 }
 
 impl OverlayFs {
     /// `below` with nothing changed.
     pub fn new(below: Arc<dyn Fs>) -> Self {
         Self { below, state: Arc::default() }
+    }
+
+    /// The same for a file system that another process writes to. A file that appears below in a directory that has
+    /// been listed stays hidden, so the overlay can create its own file of that name.
+    pub fn frozen(below: Arc<dyn Fs>) -> Self {
+        Self { below, state: Arc::new(Mutex::new(State { listings: Some(HashMap::new()), ..State::default() })) }
+    }
+
+    fn read_dir_below(&self, state: &mut State, path: &Path) -> io::Result<Vec<DirEntry>> {
+        if state.has_appeared_later(path) {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        let mut listed = self.below.read_dir(path);
+        let Some(listings) = &mut state.listings else { return listed };
+        let found = || listed.iter().flatten().map(|entry| entry.name.clone()).collect();
+        let names = listings.entry(path.to_owned()).or_insert_with(found);
+        if let Ok(entries) = &mut listed {
+            entries.retain(|entry| names.contains(&entry.name));
+        }
+        listed
     }
 
     fn handle(&self, path: &Path, changes: Arc<Mutex<Changes>>) -> io::Result<Arc<dyn File>> {
@@ -60,7 +91,7 @@ impl OverlayFs {
         if state.directories.contains(path) {
             return Ok(Metadata { len: 0, modified_ms: 0, is_dir: true });
         }
-        if state.removed.contains(path) {
+        if state.removed.contains(path) || state.has_appeared_later(path) {
             return Err(io::ErrorKind::NotFound.into());
         }
         self.below.metadata(path)
@@ -111,8 +142,8 @@ impl Fs for OverlayFs {
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        let state = self.state.lock();
-        let mut entries = match self.below.read_dir(path) {
+        let state = &mut *self.state.lock();
+        let mut entries = match self.read_dir_below(state, path) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound && state.directories.contains(path) => Vec::new(),
             Err(error) => return Err(error),

@@ -93,6 +93,13 @@ impl Appender {
         self.log.0.end.store(self.at, Ordering::Release);
     }
 
+    /// Publishes the bytes up to `end` of a log that another process writes, which must not change them any more. No
+    /// file is touched.
+    pub fn adopt(&mut self, end: u64) {
+        (self.current, self.at, self.touched) = (None, end, end);
+        self.publish();
+    }
+
     /// Rolls back everything appended since the last [`publish`](Appender::publish), restoring zeros.
     pub fn discard(&mut self) -> Result<(), LogError> {
         self.current = None;

@@ -46,9 +46,29 @@ impl Segments {
     /// As [`open`](Segments::open), for a log that may have more files than a process may open: only a few of the files
     /// that are no longer written stay open.
     pub fn open_long(fs: Arc<dyn Fs>, directory: PathBuf, segment_bytes: u64) -> Result<Self, LogError> {
-        let listed = ListedFiles::of(&*fs, &directory, segment_bytes)?.without_faults()?;
+        Self::open_before(fs, directory, segment_bytes, u64::MAX)
+    }
+
+    /// As [`open_long`](Segments::open_long), without the files that begin at or after `end`.
+    pub fn open_before(fs: Arc<dyn Fs>, directory: PathBuf, segment_bytes: u64, end: u64) -> Result<Self, LogError> {
+        let mut listed = ListedFiles::of(&*fs, &directory, segment_bytes)?.without_faults()?;
+        listed.files.retain(|(base, ..)| *base < end);
         let old_fs = Some(pool(&fs, &directory));
         Self::of_files(fs, old_fs, directory, segment_bytes, listed)
+    }
+
+    /// Adds the files up to `end` that another process has created. Must not be called concurrently.
+    pub fn adopt_files(&self, end: u64) -> Result<(), LogError> {
+        let fs = self.old_fs.as_ref().unwrap_or(&self.fs);
+        while self.end_of_files() < end {
+            let base = self.end_of_files();
+            self.add(Arc::new(Segment::open_to_read(&**fs, self.path_of(base), base)?));
+        }
+        Ok(())
+    }
+
+    fn path_of(&self, base: u64) -> PathBuf {
+        self.directory.join(format!("{base:020}"))
     }
 
     /// As [`open_long`](Segments::open_long), but skips and returns the invalid files, for inspecting a possibly
@@ -228,8 +248,7 @@ impl Segments {
                 made.map_err(io_failed("create directory", &self.directory, 0))?;
             }
         }
-        let path = self.directory.join(format!("{base:020}"));
-        Ok(Arc::new(Segment::create(&*self.fs, path, base, self.segment_bytes)?))
+        Ok(Arc::new(Segment::create(&*self.fs, self.path_of(base), base, self.segment_bytes)?))
     }
 
     /// Adds a file after the last one.
@@ -414,8 +433,7 @@ impl Segments {
     /// Fails if files are missing between the first and the last.
     pub fn check_whole(&self) -> Result<(), LogError> {
         let Some((before, behind)) = self.last_gap() else { return Ok(()) };
-        let missing = self.directory.join(format!("{:020}", before + self.segment_bytes));
-        Err(LogError::SegmentMissing { missing, next: self.directory.join(format!("{behind:020}")) })
+        Err(LogError::SegmentMissing { missing: self.path_of(before + self.segment_bytes), next: self.path_of(behind) })
     }
 
     /// The files on both sides of the last place where files are missing, by their first offsets.

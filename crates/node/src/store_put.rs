@@ -16,17 +16,17 @@
 use std::net::IpAddr;
 
 use napi::Result;
-use rocketmq_store::{HostAddr, MessageStore, PutBatch, PutMessage, PutTicket};
+use rocketmq_broker::EmbeddedStore;
+use rocketmq_store::{HostAddr, PutBatch, PutMessage, PutTicket};
 
 use crate::failure::invalid;
 use crate::reader::{RecordReader, cut_short};
-use crate::store::store_failure;
 use crate::store_topics::Topics;
 
 /// Adds all messages of `bytes` to the batch.
 pub fn push_all(
     batch: &mut PutBatch,
-    store: &MessageStore,
+    writer: &EmbeddedStore,
     topics: &mut Topics,
     host: HostAddr,
     bytes: &[u8],
@@ -38,8 +38,7 @@ pub fn push_all(
         let (message, behind) = rest.split_at_checked(size).filter(|_| size > 0).ok_or_else(cut_short)?;
         rest = behind;
         let mut reader = RecordReader::new(message.get(4..).unwrap_or_default());
-        let queue = topics.queue(store, reader.u32()?, reader.i32()?).ok_or_else(cut_short)?;
-        let queue = queue.map_err(|error| store_failure(&error))?;
+        let queue = topics.queue(writer, reader.u32()?, reader.i32()?)?;
         let (flag, sys_flag, reconsume_times) = (reader.i32()?, reader.i32()?, reader.i32()?);
         let prepared_transaction_offset = reader.array().map(i64::from_le_bytes)?;
         let [born_bytes, store_bytes, _, _] = reader.array()?;
@@ -61,7 +60,7 @@ pub fn push_all(
             body: reader.bytes(body)?,
             properties,
         };
-        batch.push(store, &message).map_err(|error| invalid(&error))?;
+        batch.push(writer.store(), &message).map_err(|error| invalid(&error))?;
     }
     Ok(())
 }

@@ -10,11 +10,11 @@ use napi::bindgen_prelude::{BufferSlice, FnArgs, Function};
 use napi::{Error, Result, Status};
 use rocketmq_codec::message::{PullLimits, RecordParts, decode_pulled, is_plain};
 use rocketmq_env::prefetch_bytes;
-use rocketmq_store::{GetResult, IndexKey, MessageStore};
+use rocketmq_store::{GetResult, IndexKey, MessageFilter, MessageStore, TagFilter};
 
+use crate::failure::store_failure;
 use crate::inflate::MAX_BODY_BYTES;
 use crate::reader::RecordReader;
-use crate::store::store_failure;
 
 /// A read ends early once its inflated bodies have this size, unless it has asked for more.
 const INFLATED_BYTES: usize = 4 * 1024 * 1024;
@@ -111,26 +111,28 @@ pub fn summary_of(result: &GetResult) -> [i64; 4] {
 /// Reads the newest messages with a key, in no particular order. `ts/store/lookup-writer.ts` writes the request.
 ///
 /// ```text
-/// request  f64 begin | f64 end | u32 max count | u32 topic len | u32 key len | topic | key
-/// summary  surplus records | position of the last indexed message | its store time | 0
+/// request  f64 begin | f64 end | f64 log end | u32 max count | u32 topic len | u32 key len | topic | key
+/// summary  0 | position of the last indexed message | its store time | 0
 /// ```
 ///
-/// The archive finds more records than were asked for. The oldest are the surplus.
-pub fn look_up(store: &MessageStore, request: &[u8], mut read: Read<'_>) -> Result<u32> {
+/// The archive may find more records than were asked for.
+pub fn look_up(store: &MessageStore, request: &[u8], tags: Option<&TagFilter>, mut read: Read<'_>) -> Result<u32> {
     let mut request = RecordReader::new(request);
     #[expect(clippy::cast_possible_truncation, reason = "a time beyond i64 is as good as its end")]
     let times = (request.f64()? as i64, request.f64()? as i64);
+    #[expect(clippy::cast_possible_truncation, reason = "a position beyond i64 is as good as its end")]
+    let log_end = request.f64()? as i64;
     let (max_count, topic_bytes, key_bytes) = (request.u32()?, request.u32()?, request.u32()?);
     let (topic, key) = (request.text(topic_bytes)?, request.text(key_bytes)?);
-    let mut count = 0;
-    let found = store.query_where(topic, IndexKey::Key(key), max_count as usize, times, |record| {
+    let found = store.query_before(log_end, topic, IndexKey::Key(key), max_count as usize, times, |record| {
+        if tags.is_some_and(|tags| !tags.matches_record(record.record)) {
+            return false;
+        }
         read.push(record);
-        count += 1;
         true
     });
     let found = found.map_err(|error| store_failure(&error))?;
-    let surplus = count - found.physical_offsets.len() as i64;
-    read.finish([surplus, found.index_last_update_phy_offset, found.index_last_update_timestamp, 0])
+    read.finish([0, found.index_last_update_phy_offset, found.index_last_update_timestamp, 0])
 }
 
 fn length(bytes: usize) -> Result<u32> {

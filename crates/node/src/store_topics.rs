@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use rocketmq_store::{MessageStore, QueueHandle, StoreError};
+use napi::{Error, Result, Status};
+use rocketmq_broker::{EmbeddedStore, check_queue};
+use rocketmq_store::QueueHandle;
+
+use crate::failure::store_failure;
 
 /// So many queues of a topic, those with the lowest ids, are in the topic itself: with many topics each is in no cache, and an
 /// access to memory that waits for another takes as long as a third of a put.
@@ -33,27 +37,27 @@ impl Topics {
         self.0.get(topic as usize).map(|topic| &*topic.name)
     }
 
-    /// A queue, made if there is none yet; `None` for a number that was not given.
-    pub fn queue(
-        &mut self,
-        store: &MessageStore,
-        topic: u32,
-        queue_id: i32,
-    ) -> Option<Result<&QueueHandle, StoreError>> {
-        self.0.get_mut(topic as usize).map(|topic| topic.queue(store, queue_id))
+    /// A queue, which is created if there is none yet.
+    pub fn queue(&mut self, writer: &EmbeddedStore, topic: u32, queue_id: i32) -> Result<&QueueHandle> {
+        let topic = self.0.get_mut(topic as usize).ok_or_else(|| Error::new(Status::InvalidArg, "unknown topic"))?;
+        topic.queue(writer, queue_id)
     }
 }
 
 impl Topic {
-    fn queue(&mut self, store: &MessageStore, queue_id: i32) -> Result<&QueueHandle, StoreError> {
+    fn queue(&mut self, writer: &EmbeddedStore, queue_id: i32) -> Result<&QueueHandle> {
         let Self { queues, more_queues, name } = self;
         let index = usize::try_from(queue_id).unwrap_or(usize::MAX);
+        let open = || {
+            check_queue(name, queue_id).map_err(|why| Error::new(Status::InvalidArg, why))?;
+            writer.queue(name, queue_id).map_err(|error| store_failure(&error))
+        };
         Ok(match queues.get_mut(index) {
             Some(Some(queue)) => queue,
-            Some(unknown) => unknown.insert(store.queue(name, queue_id)?),
+            Some(unknown) => unknown.insert(open()?),
             None => match more_queues.entry(queue_id) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(unknown) => unknown.insert(store.queue(name, queue_id)?),
+                Entry::Vacant(unknown) => unknown.insert(open()?),
             },
         })
     }

@@ -27,6 +27,7 @@ pub struct PutBatch {
     pub(crate) key_hashes: Vec<i32>,
     pub(crate) uses_disk_reserve: bool,
     pub(crate) keeps_last_time: bool,
+    pub(crate) expected_offset: Option<i64>,
     topics: TopicHash,
 }
 
@@ -58,6 +59,13 @@ impl PutBatch {
         self.key_hashes.clear();
         self.uses_disk_reserve = false;
         self.keeps_last_time = false;
+        self.expected_offset = None;
+    }
+
+    /// Lets the put fail with [`UnexpectedOffset`](crate::StoreError::UnexpectedOffset) unless the queue of the first
+    /// message ends at `offset`. No other put can come between that check and the append.
+    pub fn expect_offset(&mut self, offset: i64) {
+        self.expected_offset = Some(offset);
     }
 
     /// Lets this batch be stored although the disk is above its limit: for messages that have to move before retention can free space.

@@ -163,6 +163,12 @@ impl StoreCheckpoint {
         self.sync()
     }
 
+    /// Writes the file again, which notifies the [readers](crate::StoreReader) that watch it.
+    pub(crate) fn touch(&self) -> Result<(), StoreError> {
+        let state = self.state.lock();
+        self.file()?.write_all_at(&*state.page, 0).map_err(io_at("write", &self.path))
+    }
+
     /// Makes the file durable if it changed.
     pub(crate) fn sync(&self) -> Result<(), StoreError> {
         let written = {
@@ -200,6 +206,11 @@ impl StoreCheckpoint {
 }
 
 impl CheckpointValues {
+    /// The values in a copy of the file. One that is too short has none.
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        bytes.first_chunk().map(|page| Self::decode(page, false)).unwrap_or_default()
+    }
+
     fn fields(&mut self) -> [&mut i64; FIELDS] {
         [
             &mut self.physic_msg_timestamp,

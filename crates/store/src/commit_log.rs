@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::message::patch_record;
 use rocketmq_env::Clock;
 use rocketmq_log::{Appender, LogError, LogReader, with_causes};
@@ -109,6 +109,12 @@ impl CommitLog {
         if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.slot)) {
             return Err(StoreError::TopicDeleted { topic: batch.topic(deleted) });
         }
+        if let Some((expected, first)) = batch.expected_offset.zip(batch.entries.first()) {
+            let actual = state.offsets.next(first.arrival.slot);
+            if actual != expected {
+                return Err(StoreError::UnexpectedOffset { expected, actual });
+            }
+        }
         let start = self.log.end();
         // The search by time and recovery need timestamps that never decrease, whatever the wall clock does.
         let last_ms = self.last_store_timestamp();
@@ -163,6 +169,26 @@ impl CommitLog {
             state.log.end_file();
         }
         state.log.publish();
+        self.dispatch_placed(state, store_timestamp, arrivals, dispatcher);
+        Ok(())
+    }
+
+    /// Takes over the records up to `end` that another process has written to the files of this log.
+    pub(crate) fn adopt(&self, end: u64, store_timestamp: i64, arrivals: &[Arrival], dispatcher: &Dispatcher) {
+        let mut state = self.append.lock();
+        let _critical = self.health.domain.critical_section();
+        state.log.adopt(end);
+        self.dispatch_placed(state, store_timestamp, arrivals, dispatcher);
+    }
+
+    /// For records that have just been published, and have got their offsets elsewhere.
+    fn dispatch_placed(
+        &self,
+        mut state: MutexGuard<'_, AppendState>,
+        store_timestamp: i64,
+        arrivals: &[Arrival],
+        dispatcher: &Dispatcher,
+    ) {
         self.last_store_timestamp.fetch_max(store_timestamp, Ordering::AcqRel);
         for arrival in arrivals {
             let next = state.offsets.next(arrival.slot).max(arrival.queue_offset.saturating_add(1));
@@ -171,7 +197,6 @@ impl CommitLog {
         let claim = dispatcher.enqueue(arrivals.iter(), arrivals.len());
         drop(state);
         dispatcher.finish(claim, arrivals.iter());
-        Ok(())
     }
 
     /// Bytes from a failed append must not reappear as valid records after the next, shorter append.

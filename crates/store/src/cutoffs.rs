@@ -1,4 +1,5 @@
 //! `config/topicCutoffs.json`, which Apache ignores: the log position before which a topic's messages have expired or were purged.
+//! A queue that was truncated alone has a cutoff of its own.
 //!
 //! A position means the same on every replica and after a rebuild, does not move with the clock, and never covers a message that is
 //! stored later.
@@ -24,6 +25,16 @@ pub(crate) const COPIES_SUFFIX: &str = "#copies";
 /// The name under which a cutoff is kept for the copies of a topic's messages in other topics. The store's owner applies it.
 pub fn copies_of(topic: &str) -> String {
     [topic, COPIES_SUFFIX].concat()
+}
+
+/// The name under which a cutoff is kept for one queue. No topic has a slash in its name.
+pub(crate) fn name_of_queue(topic: &str, queue_id: i32) -> String {
+    format!("{topic}/{queue_id}")
+}
+
+/// The topic that a cutoff belongs to, and its queue if it has only one.
+pub(crate) fn scope_of(name: &str) -> (&str, Option<i32>) {
+    name.split_once('/').map_or((name, None), |(topic, queue_id)| (topic, queue_id.parse().ok()))
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -71,6 +82,15 @@ impl Cutoffs {
     /// 0 for a topic without one.
     pub(crate) fn of(&self, topic: &str) -> i64 {
         self.table.read().get(topic).copied().unwrap_or(0)
+    }
+
+    /// The higher one of a queue's own cutoff and its topic's.
+    pub(crate) fn of_queue(&self, topic: &str, queue_id: i32) -> i64 {
+        let table = self.table.read();
+        if table.is_empty() {
+            return 0;
+        }
+        table.get(topic).max(table.get(&name_of_queue(topic, queue_id))).copied().unwrap_or(0)
     }
 
     pub(crate) fn all(&self) -> Arc<BTreeMap<String, i64>> {

@@ -16,6 +16,34 @@ pub enum StoreError {
         /// The store's directory.
         root: PathBuf,
     },
+    /// A [`StoreReader`](crate::StoreReader) cannot know which messages of the running writer will stay.
+    #[error("{} cannot be read while {writer}; try again later, or read from that broker with a consumer", root.display())]
+    UnsafeWriter {
+        /// The store's directory.
+        root: PathBuf,
+        /// Who writes, and why that is unsafe.
+        writer: &'static str,
+    },
+    /// A batch [expects](crate::PutBatch::expect_offset) its queue to end at another offset.
+    #[error("the queue ends at offset {actual}, not at {expected}")]
+    UnexpectedOffset {
+        /// What the batch expects.
+        expected: i64,
+        /// The offset that the queue's next message gets.
+        actual: i64,
+    },
+    /// A truncation names an offset that its queue has not reached.
+    #[error("queue {queue_id} of topic {topic} ends at offset {end}, so it cannot be truncated before offset {offset}")]
+    BeyondQueue {
+        /// The topic.
+        topic: String,
+        /// The queue.
+        queue_id: i32,
+        /// The offset that was named.
+        offset: i64,
+        /// The offset that the queue's next message gets.
+        end: i64,
+    },
     /// A file of the commit log or a consume queue could not be opened, written, read or synced.
     #[error(transparent)]
     Log(#[from] LogError),

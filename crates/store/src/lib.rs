@@ -9,7 +9,7 @@
 //!
 //! Imports point down only:
 //!
-//! 1. `inspect`, the tools for a stopped store.
+//! 1. `reader`, which follows a writer, and `inspect`, the tools for a stopped store.
 //! 2. `store`, with every method of [`MessageStore`]. Nothing below it knows that type.
 //! 3. `housekeeping`, `retention`, `background` and `config_check`.
 //! 4. `index` and `pending_writes`, `history`, `archive`: what is derived from the log, or outlives it.
@@ -58,6 +58,7 @@ mod queue;
 mod queue_syncer;
 mod queues;
 mod read;
+mod reader;
 mod record;
 mod recover;
 mod recovery_progress;
@@ -88,7 +89,7 @@ pub use history::{
     Expiry, ExpiryLimits, Holds, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage,
 };
 pub use index::QueryResult;
-pub use inspect::{Fault, VerifyReport, rebuild, verify};
+pub use inspect::{Fault, FileSizes, VerifyReport, rebuild, verify};
 pub use integrity::{Damage, DamageCounts};
 pub use keys::IndexKey;
 pub use light::LitePlace;
@@ -96,13 +97,14 @@ pub use log_read::LogRead;
 pub use message::{Arrival, PutMessage, PutOutcome, PutTicket};
 pub use properties::StoreProperties;
 pub use queue::{Queue, QueueHandle};
+pub use reader::{Advance, ReadSource, StoreReader};
 pub use recovery_progress::{RecoveryListener, RecoveryPhase, RecoveryProgress};
 pub use rocketmq_codec::message::HostAddr;
 pub use rocketmq_log::{FlushDone, FlushError};
 pub use runs::{RunFile, Runs};
 pub use size_limits::SizeLimits;
 pub use store::{
-    CheckedCopy, FRESH_COPY_FILE, Fingerprint, Followed, IncomingObject, MessageStore, ObjectName, Scrub, Tail,
-    check_copy,
+    CheckedCopy, Dropped, FRESH_COPY_FILE, Fingerprint, Followed, IncomingObject, MessageStore, ObjectName, Scrub,
+    Tail, check_copy,
 };
 pub use unit::QueueEntry;

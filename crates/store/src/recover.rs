@@ -51,6 +51,8 @@ pub(crate) struct Recovery<'a> {
     pub(crate) clock: &'a dyn Clock,
     /// Whether the last stop was clean (no abort file).
     pub(crate) was_clean: bool,
+    /// Whether another process is appending beyond the end of `log`.
+    pub(crate) has_writer: bool,
     /// Recovery adds those of the queues that it truncates.
     pub(crate) former_ends: Mutex<Vec<FormerEnd>>,
 }
@@ -128,7 +130,11 @@ impl Recovery<'_> {
                 scan.end
             );
         }
-        self.log.truncate(scan.end)?;
+        if self.has_writer {
+            self.log.adopt(scan.end);
+        } else {
+            self.log.truncate(scan.end)?;
+        }
         if first > 0 {
             self.queues.for_each(|queue, _| Ok(queue.correct_min_offset(first as i64)?))?;
         }

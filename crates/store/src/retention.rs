@@ -440,7 +440,7 @@ impl Background {
 
     /// The highest safe log start: a power cut must leave a file that starts with a record, and the units of all
     /// earlier records, so that no offset is assigned twice.
-    fn safe_log_start(&self) -> u64 {
+    pub(crate) fn safe_log_start(&self) -> u64 {
         let segment_bytes = self.commit_log.log.files().segment_bytes();
         let start_of_file = |offset: u64| offset - offset % segment_bytes;
         let last_with_unit = u64::try_from(self.checkpoint.values().logics_physical_offset).unwrap_or(0);

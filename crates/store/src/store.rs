@@ -6,9 +6,11 @@ mod copy;
 mod damage;
 mod delete_topics;
 mod fresh_copy;
+mod growth;
 mod lifecycle;
 mod lite_queues;
 mod push;
+mod queue_start;
 mod topic_retention;
 mod truncate;
 mod walk_log;
@@ -17,7 +19,9 @@ pub use archive_copy::{IncomingObject, ObjectName};
 pub use copy::{CheckedCopy, check_copy};
 pub use damage::{Fingerprint, Followed, Scrub};
 pub use fresh_copy::{FRESH_COPY_FILE, Tail};
-pub(crate) use lifecycle::Parts;
+pub(crate) use growth::Growth;
+pub(crate) use lifecycle::{Parts, WrittenLog};
+pub use queue_start::Dropped;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -336,6 +340,22 @@ impl MessageStore {
         })
     }
 
+    /// The commit log position of the first readable message that was stored at or after a time, or else the end of the
+    /// log. It searches every queue.
+    pub fn position_by_time(&self, timestamp_ms: i64) -> Result<i64, StoreError> {
+        self.while_open(|| {
+            let mut position = self.max_physical_offset();
+            self.dispatcher.drain();
+            for queue in self.queues.all() {
+                let offset = self.history.offset_by_time(&queue, timestamp_ms, Boundary::Lower)?;
+                if let Some(first) = self.history.checked_entries(&queue, offset, 1)?.pop() {
+                    position = position.min(first.physical_offset);
+                }
+            }
+            Ok(position)
+        })
+    }
+
     /// Store timestamp of the message at a queue offset; `None` if it is not there (any more).
     pub fn store_timestamp_at(&self, topic: &str, queue_id: i32, offset: i64) -> Result<Option<i64>, StoreError> {
         self.while_open(|| {
@@ -394,6 +414,11 @@ impl MessageStore {
         self.while_open(|| log_read::records_from(&self.history.integrity, physical_offset, max_count, max_bytes, each))
     }
 
+    /// Whether a record of the commit log has expired or was purged, although its file is still there.
+    pub fn is_cut_off(&self, record: &RecordParts<'_>) -> bool {
+        self.history.is_cut_off(record)
+    }
+
     /// Commit log offsets of a topic's messages that have a key and were stored between two times (milliseconds since
     /// the epoch, both included): the newest, at most `max_count` and as configured. All that were put before are
     /// found. (`DefaultMessageStore#queryMessage`)
@@ -419,6 +444,20 @@ impl MessageStore {
         topic: &str,
         key: IndexKey<'_>,
         max_count: usize,
+        range: (i64, i64),
+        wanted: impl FnMut(&RecordParts<'_>) -> bool,
+    ) -> Result<QueryResult, StoreError> {
+        self.query_before(i64::MAX, topic, key, max_count, range, wanted)
+    }
+
+    /// As [`query_where`](Self::query_where), for the records before the commit log position `log_end`. The later ones
+    /// are not read.
+    pub fn query_before(
+        &self,
+        log_end: i64,
+        topic: &str,
+        key: IndexKey<'_>,
+        max_count: usize,
         range @ (begin_ms, end_ms): (i64, i64),
         mut wanted: impl FnMut(&RecordParts<'_>) -> bool,
     ) -> Result<QueryResult, StoreError> {
@@ -427,6 +466,7 @@ impl MessageStore {
             let mut is_it = |record: &RecordParts<'_>| {
                 let is_in_time = (begin_ms..=end_ms).contains(&record.store_timestamp());
                 is_in_time
+                    && record.physical_offset() < log_end
                     && *record.topic == *topic.as_bytes()
                     && key.is_in(record.properties)
                     && !self.history.is_cut_off(record)
@@ -434,6 +474,9 @@ impl MessageStore {
             };
             let mut repairing = None;
             let mut is_match = |offset| {
+                if offset >= log_end {
+                    return Ok(false);
+                }
                 self.history.cold.before_record(&mut checker, offset)?;
                 checker.prefetch(offset, read::PREFETCHED_RECORD_BYTES);
                 match integrity.with_record(&mut checker, offset, &mut is_it) {
@@ -489,6 +532,12 @@ impl MessageStore {
     /// Start of the commit log.
     pub fn min_physical_offset(&self) -> i64 {
         self.commit_log.log.start() as i64
+    }
+
+    /// The oldest file of the commit log.
+    pub(crate) fn first_log_file(&self) -> Option<PathBuf> {
+        let files = self.commit_log.log.files();
+        Some(files.place(files.first_offset()?).0)
     }
 
     /// End of the commit log.

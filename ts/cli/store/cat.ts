@@ -82,15 +82,9 @@ export async function* stored(store: MessageStore, { topic, from, to }: Scope): 
   yield* store.log({ from: first > logStart ? from : undefined, to })
 }
 
-/** The matches in the index, then every message that is not indexed yet. */
 async function* withKey(store: MessageStore, topic: string, key: string): AsyncGenerator<MessageExt> {
-  const { messages, indexLastUpdatePhyOffset: end } = store.query({ topic, key, maxCount: MOST_BY_KEY })
-  if (messages.length === MOST_BY_KEY) return yield* stored(store, { topic })
-  yield* messages
-  const last = messages.at(-1)?.commitLogOffset
-  for await (const message of store.log({ from: end })) {
-    if (last === undefined || message.commitLogOffset.gt(last)) yield message
-  }
+  const { messages, hasMore } = store.query({ topic, key, maxCount: MOST_BY_KEY })
+  yield* hasMore ? stored(store, { topic }) : messages
 }
 
 function body(bytes: Buffer, form: Exclude<Options['body'], 'none'>): unknown {

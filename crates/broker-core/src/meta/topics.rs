@@ -706,7 +706,7 @@ fn configs(topics: &[Arc<Topic>]) -> BTreeMap<String, TopicConfig> {
 }
 
 /// An upper bound of a topic's entry in the table as JSON, where its name appears twice.
-fn json_bytes(config: &TopicConfig) -> usize {
+pub(crate) fn json_bytes(config: &TopicConfig) -> usize {
     let attributes: usize = config.attributes.iter().map(|(key, value)| key.len() + value.len() + 6).sum();
     155 + 2 * config.topic_name.len() + attributes
 }

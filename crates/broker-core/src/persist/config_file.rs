@@ -127,7 +127,7 @@ impl ConfigFile {
 }
 
 /// Converts UTF-16, as Windows editors save it, to UTF-8; other text is unchanged.
-fn utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
+pub(crate) fn utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     let read: fn([u8; 2]) -> u16 = match bytes {
         [0xFF, 0xFE, ..] | [b'{', 0, ..] => u16::from_le_bytes,
         [0xFE, 0xFF, ..] | [0, b'{', ..] => u16::from_be_bytes,

@@ -23,6 +23,7 @@ pub mod slave;
 pub mod snapshot;
 pub mod states;
 mod tables;
+mod unreachable;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -12,11 +12,12 @@ use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
 use super::driver::Driver;
-use super::{expiry, foreign, left_over, replay, single_run, tables};
+use super::{expiry, foreign, left_over, replay, single_run, tables, unreachable};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::deduplication::Deduplication;
 use crate::deletion::{Deleted, Offsets};
+use crate::embedded::Inheritance;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::group::Groups;
@@ -41,7 +42,7 @@ use crate::waiters::throttle::Throttle;
 
 /// Blocks while the store recovers. `table_writer` is woken when a table has changed.
 pub(crate) fn open_core(
-    config: BrokerConfig,
+    mut config: BrokerConfig,
     fs: &Arc<dyn Fs>,
     clocks: &Clocks,
     table_writer: &Unparker,
@@ -55,6 +56,7 @@ pub(crate) fn open_core(
     let clocks = &Clocks { messages, connections: Arc::clone(&clocks.connections) };
     let (clock, events, root) = (&clocks.messages, config.events.clone(), config.store.root.clone());
     foreign::check(&**fs, &config)?;
+    let inheritance = Inheritance::apply(&mut config, fs)?;
     let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
     let live_config = LiveConfig::load(config, TableFile::new(file("updatedSettings.json"), table_writer.clone()))?;
     let runs = live_config
@@ -107,7 +109,10 @@ pub(crate) fn open_core(
         events.emit(BrokerEvent::StrayFiles { files: store.stray_files().to_owned() });
     }
     let stats = BrokerStats::load(&live_config.get(), clock, file);
-    Meta::load(live_config, &store, clocks, file, table_writer, routes)
+    inheritance
+        .complete(&store, fs, clock.now_ms())
+        .map_err(BrokerError::from)
+        .and_then(|()| Meta::load(live_config, &store, clocks, file, table_writer, routes))
         .and_then(|meta| foreign::adopt_light_offsets(&meta, file).map(|()| meta))
         .and_then(|meta| assemble(fs, clocks, cluster_clock, Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
         .inspect_err(|_| {
@@ -207,6 +212,7 @@ fn assemble(
     let Core { store, meta, stats, writer, .. } = &*driver.core;
     meta.deletions.subscribe(&driver.core);
     left_over::report(store, &**fs, &config);
+    unreachable::report(store, meta);
     for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {
         persist_tables(meta, stats, policy);
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rocketmq_env::Clock;
 
 use super::{History, Holds, Keep, RetentionRules, State};
-use crate::cutoffs::COPIES_SUFFIX;
+use crate::cutoffs::{COPIES_SUFFIX, scope_of};
 use crate::{RetentionConfig, StoreError};
 
 /// A start raises the cutoffs again by itself, so the file matters only if the rules or the clock have changed by then.
@@ -144,7 +144,7 @@ impl History {
                     position <= copies_start
                         && (self.deleted_topics.covers(topic, position - 1) || self.queues.of_topic(topic).is_empty())
                 }
-                None => position <= log_start && self.deleted_topics.covers(name, position - 1),
+                None => position <= log_start && self.deleted_topics.covers(scope_of(name).0, position - 1),
             };
             if is_obsolete {
                 self.cutoffs.set(name, 0);

@@ -19,7 +19,7 @@ use rocketmq_log::LogReader;
 use crate::StoreError;
 use crate::archive::{Archive, Description, Listed};
 use crate::cold::ColdReads;
-use crate::cutoffs::{COPIES_SUFFIX, Cutoffs, copies_of};
+use crate::cutoffs::{COPIES_SUFFIX, Cutoffs, copies_of, name_of_queue, scope_of};
 use crate::deletion::DeletedTopics;
 use crate::integrity::Integrity;
 use crate::queue::Queue;
@@ -278,13 +278,20 @@ impl History {
         Ok(())
     }
 
-    /// Sets a topic's cutoff in memory, and removes the objects before it. After a failure it can be repeated.
-    fn set_cutoff(&self, topic: &str, position: i64) -> Result<(), StoreError> {
+    /// Sets the cutoff of a topic or queue in memory, and removes the objects before it. After a failure it can be
+    /// repeated.
+    fn set_cutoff(&self, name: &str, position: i64) -> Result<(), StoreError> {
+        let (topic, only) = scope_of(name);
         self.refresh_archived(topic)?;
         for queue in self.queues.of_topic(topic) {
-            queue.set_cutoff(self.first_offset_from(&queue, position)?);
+            let other = match only {
+                None => self.cutoffs.of(&name_of_queue(topic, queue.queue_id())),
+                Some(queue_id) if queue_id == queue.queue_id() => self.cutoffs.of(topic),
+                Some(_) => continue,
+            };
+            queue.set_cutoff(self.first_offset_from(&queue, position.max(other))?);
         }
-        self.cutoffs.set(topic, position);
+        self.cutoffs.set(name, position);
         self.archive.remove_while(topic, |description| self.is_obsolete(description));
         self.refresh_archived(topic)
     }
@@ -294,10 +301,12 @@ impl History {
     }
 
     fn refresh_all(&self) -> Result<(), StoreError> {
-        self.cutoffs.all().keys().cloned().chain(self.archived_topics()).try_for_each(|topic| self.refresh(&topic))
+        let mut topics: BTreeSet<_> = self.cutoffs.all().keys().map(|name| scope_of(name).0.to_owned()).collect();
+        topics.extend(self.archived_topics());
+        topics.iter().try_for_each(|topic| self.refresh(topic))
     }
 
-    /// Raises a topic's cutoff in memory, at most to the end of the log.
+    /// Raises the cutoff of a topic or queue in memory, at most to the end of the log.
     pub(crate) fn raise_cutoff(&self, topic: &str, position: i64) -> Result<(), StoreError> {
         let (_changing, position) = (self.state.lock(), position.min(self.log.end() as i64));
         if position > self.cutoffs.of(topic) { self.set_cutoff(topic, position) } else { Ok(()) }

@@ -1,5 +1,6 @@
 //! Reads across the archive and the log.
 
+use rocketmq_codec::i32_at;
 use rocketmq_codec::message::RecordParts;
 
 use super::History;
@@ -8,6 +9,7 @@ use crate::get::{Boundary, GetResult, GetStatus};
 use crate::keys::IndexKey;
 use crate::queue::Queue;
 use crate::read::{self, Get};
+use crate::record::QUEUE_ID_AT;
 use crate::unit::QueueEntry;
 use crate::{SizeLimits, StoreError};
 
@@ -179,7 +181,9 @@ impl History {
 
     /// Whether a record has expired or was purged.
     pub(crate) fn is_cut_off(&self, record: &RecordParts<'_>) -> bool {
-        str::from_utf8(record.topic).is_ok_and(|topic| record.physical_offset() < self.cutoffs.of(topic))
+        let queue_id = i32_at(record.record, QUEUE_ID_AT).unwrap_or_default();
+        let is_before_cutoff = |topic| record.physical_offset() < self.cutoffs.of_queue(topic, queue_id);
+        str::from_utf8(record.topic).is_ok_and(is_before_cutoff)
     }
 
     /// Runs `look` on the readable record that starts at a commit log offset; false if none does.

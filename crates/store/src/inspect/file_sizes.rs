@@ -9,7 +9,27 @@ use crate::directory::{entries, io_at};
 use crate::index::{Layout, layout_on_disk};
 use crate::{StoreConfig, StoreError};
 
+/// File sizes that a caller has chosen, in bytes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct FileSizes {
+    /// `mappedFileSizeCommitLog`.
+    pub commit_log: Option<u64>,
+    /// `mappedFileSizeConsumeQueue`.
+    pub consume_queue: Option<u64>,
+}
+
 impl StoreConfig {
+    /// These settings with the `chosen` sizes, and otherwise with the sizes of the existing files.
+    ///
+    /// # Errors
+    /// [`StoreError::Io`] if a directory cannot be read.
+    pub fn with_file_sizes(mut self, chosen: FileSizes, fs: &dyn Fs) -> Result<Self, StoreError> {
+        self.take_file_sizes_from_disk(fs)?;
+        self.commit_log_segment_bytes = chosen.commit_log.unwrap_or(self.commit_log_segment_bytes);
+        self.consume_queue_segment_bytes = chosen.consume_queue.unwrap_or(self.consume_queue_segment_bytes);
+        Ok(self)
+    }
+
     /// Sets the commit log, consume queue and ext file sizes, and the index slot and item counts, from the existing
     /// files, if any. Enables ext files if some exist. If files differ the majority wins, so that the damaged ones are
     /// reported on open.

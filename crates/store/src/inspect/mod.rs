@@ -10,5 +10,6 @@ mod rebuild;
 mod verify;
 
 pub use fault::Fault;
+pub use file_sizes::FileSizes;
 pub use rebuild::rebuild;
 pub use verify::{VerifyReport, verify};

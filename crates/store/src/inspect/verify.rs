@@ -229,7 +229,8 @@ impl<'a> Verifier<'a> {
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(self.fs)));
         let mut config = self.config.clone();
         config.check()?;
-        let (parts, _) = Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean, Vec::new())?;
+        let (parts, _) =
+            Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean, Vec::new(), None)?;
         self.recovered_queues = Some((Arc::clone(&parts.queues), parts.losses.unidentified().collect()));
         self.recovered = (!self.report.was_clean).then(|| Arc::clone(&overlay));
         let log = parts.log.reader();

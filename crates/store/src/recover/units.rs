@@ -8,6 +8,7 @@ use crate::deletion::DeletedTopicsFile;
 use crate::dispatch::Progress;
 use crate::integrity::listed_in_filler;
 use crate::light::{self, light_queues};
+use crate::message::Arrival;
 use crate::queue::Queue;
 use crate::queues::Queues;
 use crate::record::has_queue_offset;
@@ -75,6 +76,19 @@ impl Run {
     /// Queues and what is to be appended there, in the order of the log.
     pub(crate) fn units(&self) -> impl Iterator<Item = (&Arc<Queue>, &PendingUnit)> {
         self.units.iter().filter_map(|pending_unit| Some((self.queues.get(pending_unit.queue)?, pending_unit)))
+    }
+
+    /// The same units, for the dispatcher.
+    pub(crate) fn arrivals(&self) -> Vec<Arrival> {
+        let arrival = |(queue, pending): (&Arc<Queue>, &PendingUnit)| Arrival {
+            slot: queue.slot(),
+            queue_offset: pending.queue_offset,
+            tags_code: pending.unit.tags_code,
+            physical_offset: pending.unit.physical_offset,
+            size: pending.unit.size,
+            store_timestamp: pending.store_timestamp,
+        };
+        self.units().map(arrival).collect()
     }
 
     /// The queue's index; calls `find` on a cache miss.

@@ -198,17 +198,7 @@ impl MessageStore {
             uses_reserve &= each(&record);
             done += piece.len();
         }
-        let arrivals: Vec<_> = run
-            .units()
-            .map(|(queue, pending)| Arrival {
-                slot: queue.slot(),
-                queue_offset: pending.queue_offset,
-                tags_code: pending.unit.tags_code,
-                physical_offset: pending.unit.physical_offset,
-                size: pending.unit.size,
-                store_timestamp: pending.store_timestamp,
-            })
-            .collect();
+        let arrivals = run.arrivals();
         self.commit_log.append_copy(
             &bytes[..done],
             false,
@@ -305,7 +295,7 @@ pub fn check_copy(position: i64, bytes: &[u8]) -> Result<CheckedCopy, StoreError
 }
 
 /// The length of the record or blank at the start of `bytes`; `None` while its head is incomplete.
-fn piece_len(position: i64, bytes: &[u8]) -> Result<Option<usize>, StoreError> {
+pub(super) fn piece_len(position: i64, bytes: &[u8]) -> Result<Option<usize>, StoreError> {
     let (Some(len), Some(magic)) = (i32_at(bytes, 0), i32_at(bytes, 4)) else { return Ok(None) };
     if !matches!(magic, MAGIC_V1 | MAGIC_V2 | BLANK_MAGIC) || len < BLANK_BYTES as i32 {
         return Err(StoreError::BadCopy { position, why: "no record starts there" });
@@ -314,11 +304,11 @@ fn piece_len(position: i64, bytes: &[u8]) -> Result<Option<usize>, StoreError> {
 }
 
 /// The record at the start of `bytes`, if it is complete, its CRC is valid and its physical offset is `at`.
-fn whole_record(bytes: &[u8], at: u64) -> Option<MessageRecord<'_>> {
+pub(super) fn whole_record(bytes: &[u8], at: u64) -> Option<MessageRecord<'_>> {
     let (record, _) = decode_record(bytes, true).ok()?;
     (record.physical_offset == at as i64 && !record.topic.as_bytes().contains(&0)).then_some(record)
 }
 
-fn is_blank(piece: &[u8]) -> bool {
+pub(super) fn is_blank(piece: &[u8]) -> bool {
     i32_at(piece, 4) == Some(BLANK_MAGIC)
 }

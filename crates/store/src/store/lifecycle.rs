@@ -39,6 +39,14 @@ const INDEX_FILES: usize = 16;
 /// A log without checksums gets them for at least this much of its end. The first flush waits for that.
 const FIRST_CHECKSUMS_BYTES: u64 = 64 * 1024 * 1024;
 
+/// A log to which another process appends.
+pub(crate) struct WrittenLog {
+    /// Unlike the store's other file system, it shows the files that the writer creates later.
+    pub(crate) fs: Arc<dyn Fs>,
+    /// The bytes before this position no longer change.
+    pub(crate) end: u64,
+}
+
 impl MessageStore {
     /// Locks the directory (created if missing), recovers what is in it, and starts the threads. On a full disk
     /// messages can be read; puts are refused until there is space for the startup writes. Damaged records stay in the
@@ -58,7 +66,7 @@ impl MessageStore {
         clock: Arc<dyn Clock>,
         former_ends: Vec<FormerEnd>,
     ) -> Result<Arc<Self>, StoreError> {
-        FaultDomain::current().run(|| Self::open_in_domain(config, fs, clock, former_ends))
+        FaultDomain::current().run(|| Self::open_in_domain(config, fs, clock, former_ends, None))
     }
 
     fn open_in_domain(
@@ -66,6 +74,7 @@ impl MessageStore {
         fs: Arc<dyn Fs>,
         clock: Arc<dyn Clock>,
         former_ends: Vec<FormerEnd>,
+        written_log: Option<WrittenLog>,
     ) -> Result<Arc<Self>, StoreError> {
         config.check()?;
         let root = config.root.as_path();
@@ -73,7 +82,7 @@ impl MessageStore {
         let lock = lock(&*fs, root)?;
         // Only the holder of the lock may ask: a store that is still closing has yet to remove its abort file.
         let was_clean = was_clean(&*fs, root)?;
-        let (mut parts, checksums) = Parts::recover(&config, &fs, &*clock, was_clean, former_ends)?;
+        let (mut parts, checksums) = Parts::recover(&config, &fs, &*clock, was_clean, former_ends, written_log)?;
         let index_msg_timestamp = parts.checkpoint.values().index_msg_timestamp;
         // There may be more of them than a process may open.
         let capacity = open_files_of_pool(INDEX_FILES);
@@ -116,20 +125,33 @@ impl MessageStore {
     /// it.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] if a broker, or a store opened for writing, runs on the directory: its pending writes
-    /// would look like corruption. A broker started later does no harm, but what it deletes can no longer be read.
-    /// Otherwise the errors of [`open`](MessageStore::open), and [`StoreError::Io`] if there is no commit log.
+    /// [`StoreError::Locked`] if a broker, or a store opened for writing, runs on the directory, which needs a
+    /// [`StoreReader`](crate::StoreReader). A broker started later does no harm, but what it deletes can no longer be
+    /// read. Otherwise the errors of [`open`](MessageStore::open), and [`StoreError::Io`] if there is no commit log.
     pub fn open_read_only(
         config: StoreConfig,
         fs: Arc<dyn Fs>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Self>, StoreError> {
         check_stopped(&*fs, &config)?;
-        let store = Self::open(config, Arc::new(OverlayFs::new(fs)), clock)?;
+        Self::open_view(config, OverlayFs::new(fs), clock, None)
+    }
+
+    /// Opens a store that takes no puts, and whose repairs stay in `overlay`.
+    pub(crate) fn open_view(
+        config: StoreConfig,
+        overlay: OverlayFs,
+        clock: Arc<dyn Clock>,
+        written_log: Option<WrittenLog>,
+    ) -> Result<Arc<Self>, StoreError> {
+        let open = || Self::open_in_domain(config, Arc::new(overlay), clock, Vec::new(), written_log);
+        let store = FaultDomain::current().run(open)?;
         store.continue_archived_queues(|_| true)?;
         store.queues.health.end(End::ReadOnly);
         store.background.keeps_files.store(true, Ordering::Release);
         store.background.index.stop();
+        // It would keep the checksums of all records that the store takes over in memory.
+        store.background.flusher.stop().map_err(|error| StoreError::Poisoned { reason: error.to_string() })?;
         Ok(store)
     }
 
@@ -333,9 +355,11 @@ impl Parts {
         clock: &dyn Clock,
         was_clean: bool,
         former_ends: Vec<FormerEnd>,
+        written_log: Option<WrittenLog>,
     ) -> Result<(Self, StoredChecksums), StoreError> {
         let (log_dir, root) = (config.commit_log_dir.clone(), config.root.as_path());
-        let mut files = Segments::open_long(Arc::clone(fs), log_dir, config.commit_log_segment_bytes)?;
+        let (log_fs, log_end) = written_log.as_ref().map_or((fs, u64::MAX), |log| (&log.fs, log.end));
+        let mut files = Segments::open_before(Arc::clone(log_fs), log_dir, config.commit_log_segment_bytes, log_end)?;
         let mut queues = Queues::load(Arc::clone(fs), config)?;
         let mut strays = files.take_strays();
         strays.append(&mut queues.strays);
@@ -348,6 +372,9 @@ impl Parts {
                 FlushDiskType::SyncFlush => Space::Reserved,
             },
         );
+        if written_log.is_some() {
+            log.adopt(log_end.min(log.reader().end()));
+        }
         let checksums = StoredChecksums::open(fs, config, log.reader(), checkpoint.values(), was_clean)?;
         let recovery = Recovery {
             config,
@@ -358,6 +385,7 @@ impl Parts {
             checkpoint: &checkpoint,
             clock,
             was_clean,
+            has_writer: written_log.is_some(),
             former_ends: Mutex::new(former_ends),
         };
         let (recovered, losses) = recovery.run()?;

@@ -1,0 +1,71 @@
+/** The options of a store's calls. `types.ts` describes them. */
+import type Long from 'long'
+import { checkedSignal } from '../abort-listeners.js'
+import { type LongLike, toLong } from '../message/record.js'
+import { type OptionsOf, bool, checkOptionNames, custom, readOptions } from '../options.js'
+import { isDate } from '../realm.js'
+import { checkObject, refuse, tagsOf, timeOf } from './arguments.js'
+import type { GetRequest, PutOptions, QueryRequest, Range } from './types.js'
+
+/** For the calls that are too frequent for {@link readOptions}, and check their values themselves. */
+type Names<Options> = Record<keyof Options, true>
+
+const PUT: Names<PutOptions> = { expectedOffset: true }
+const GET: Names<GetRequest> = { topic: true, queueId: true, offset: true, maxCount: true, maxBytes: true, tags: true }
+const QUERY: Names<QueryRequest> = {
+  topic: true,
+  key: true,
+  maxCount: true,
+  begin: true,
+  end: true,
+  before: true,
+  tags: true
+}
+
+/** An offset, or else a time in milliseconds since 1970. */
+export type Place = Long | number
+
+const RANGE = {
+  from: custom<Place | undefined, LongLike | Date>(undefined, placeOf),
+  to: custom<Place | undefined, LongLike | Date>(undefined, placeOf),
+  tags: custom<readonly string[] | undefined, string | readonly string[]>(undefined, (_, given) => tagsOf(given)),
+  follow: bool(false),
+  signal: custom<AbortSignal | undefined>(undefined, (_, given) => checkedSignal(given))
+} satisfies Record<keyof Range, unknown>
+
+export type CheckedRange = OptionsOf<typeof RANGE>
+
+/** @param call its name, for the error */
+export function readRange(call: string, range: Range): CheckedRange {
+  checkObject('range', range)
+  return readOptions(call, RANGE, range)
+}
+
+export function placeOf(what: string, given: LongLike | Date): Place {
+  return typeof given === 'object' && isDate(given) ? timeOf(what, given) : toLong(what, given)
+}
+
+/** An offset of a queue, which is never negative. */
+export function offsetOf(what: string, given: LongLike): number {
+  const offset = toLong(what, given).toNumber()
+  if (!Number.isSafeInteger(offset) || offset < 0) refuse(what, 'an offset, from 0', String(given))
+  return offset
+}
+
+/** The `expectedOffset` of a put. */
+export function expectedOffsetOf(options: PutOptions): number | undefined {
+  checkObject('options', options)
+  checkOptionNames('a put', PUT, options)
+  const { expectedOffset } = options
+  return expectedOffset === undefined ? undefined : offsetOf('expectedOffset', expectedOffset)
+}
+
+export function checkGetRequest(request: object): void {
+  checkObject('request', request)
+  checkOptionNames('get()', GET, request)
+}
+
+export function checkQueryRequest(request: object): void {
+  checkObject('request', request)
+  checkOptionNames('query()', QUERY, request)
+}
