@@ -55,6 +55,11 @@ mod scenario {
     }
 
     #[test]
+    fn an_event_log_keeps_its_offsets_snapshots_and_followers_through_power_cuts() {
+        run("event-log");
+    }
+
+    #[test]
     fn a_revocation_reaches_a_node_through_a_neighbor_that_it_has_never_listed() {
         run("unlisted-neighbor");
     }

@@ -5,6 +5,7 @@ mod backup_times;
 mod clocks;
 mod configured_administrator;
 mod elections;
+mod event_log;
 mod identities;
 mod lost_response;
 mod missed_deletion;
@@ -26,6 +27,7 @@ use crate::plan::Plan;
 const SCENARIOS: &[(&str, fn())] = &[
     ("backup-times", backup_times::run),
     ("configured-administrator", configured_administrator::run),
+    ("event-log", event_log::run),
     ("lost-response", lost_response::run),
     ("missed-deletion", missed_deletion::run),
     ("paused-majority", paused_majority::run),
