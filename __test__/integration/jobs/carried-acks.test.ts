@@ -23,6 +23,7 @@ type Rewrite = (frame: Frame, connection: Connection) => Frame | undefined
 const unchanged: Rewrite = frame => frame
 const isCarrying = ({ extFields }: Frame): boolean => extFields['acks'] !== undefined
 const isConfirming = ({ extFields }: Frame): boolean => extFields['acked'] !== undefined
+const isLongPoll = ({ extFields }: Frame): boolean => Number(extFields['pollTime']) > 0
 
 let server: LinkedServer
 let producer: Producer
@@ -87,6 +88,17 @@ async function join(topic: string, more: Partial<SimpleConsumerOptions> = {}): P
   return consumer
 }
 
+function newWorker(consumerGroup: string): PushConsumer {
+  return new PushConsumer({
+    namesrvAddr: server.nameServerAddress,
+    consumerGroup,
+    consumeMode: 'POP',
+    // With more workers, the end of a time slice may split a round.
+    consumeThreadMax: 1,
+    mqClientApiTimeout: LONG_MS
+  })
+}
+
 const lagOf = async (group: string): Promise<number> => (await admin.groups.lag(group)).lag.toNumber()
 
 /** Acknowledges the first of two jobs, and asks for the second in the same tick. */
@@ -99,18 +111,28 @@ async function round(consumer: SimpleConsumer): Promise<void> {
 describe('the acknowledgements of a round', () => {
   it('are in the pop of a worker, except for the last ones', async () => {
     await fill('Worker', 10)
-    await using worker = new PushConsumer({
-      namesrvAddr: server.nameServerAddress,
-      consumerGroup: 'Worker',
-      consumeMode: 'POP',
-      // With more workers, the end of a time slice may split a round.
-      consumeThreadMax: 1
-    })
+    await using worker = newWorker('Worker')
     let calls = 0
     worker.subscribe('Worker', '*', () => void calls++)
     await worker.start()
     await until('all are acknowledged', async () => calls === 10 && (await lagOf('Worker')) === 0)
     assert.deepEqual(counts(), { carried: 9, alone: 1 })
+  })
+
+  it('are in the pop of a worker that also renews the long poll of its retry topic', async () => {
+    await fill('Renewing', 2)
+    const responded = new Set<number>()
+    rewriteResponse = frame => (responded.add(frame.opaque), frame)
+    await using worker = newWorker('Renewing')
+    const firstCall = Promise.withResolvers<void>()
+    let calls = 0
+    worker.subscribe('Renewing', '*', () => (++calls === 1 ? firstCall.promise : undefined))
+    await worker.start()
+    // A busy worker does not renew a long poll, so that is due together with the acknowledgement.
+    const haveEnded = (): boolean => requests.filter(isLongPoll).every(({ opaque }) => responded.has(opaque))
+    await until('no long poll is left', () => calls === 1 && haveEnded()).finally(firstCall.resolve)
+    await until('all are acknowledged', async () => calls === 2 && (await lagOf('Renewing')) === 0)
+    assert.deepEqual(counts(), { carried: 1, alone: 1 })
   })
 
   it('do not wait for a long poll', async () => {

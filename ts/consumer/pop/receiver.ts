@@ -277,14 +277,18 @@ export class Receiver<Kind extends Sources = Sources> implements Popping {
     for (const source of outdated) this.#send(source, 0, 0, demand)
     // Other topics wait too. Otherwise they would take every worker that becomes free.
     const waits = !isLastChance && (outdated.length > 0 || ranking.awaitsOffer)
+    // Backlogs go first, because only the first pop to a broker can carry the acknowledgements, and no long poll can.
+    if (!waits) this.#drainBacklogs(ranking, count, demand, nowMs, isLastChance)
     for (const source of all) {
-      if (!this.#mayAsk(source, ranking) || (source.isReady && waits)) continue
-      if (source.isReady && source.hasBacklog) this.#awaitTurn(source)
-      else if (source.pops.length > 0) continue
-      else if (!source.isReady) this.#send(source, 0, 0, demand)
-      else if (count > 0) this.#longPoll(source, count, demand)
+      if (source.pops.length > 0 || !this.#mayAsk(source, ranking)) continue
+      if (!source.isReady) this.#send(source, 0, 0, demand)
+      else if (!source.hasBacklog && !waits && count > 0) this.#longPoll(source, count, demand)
     }
-    if (waits) return
+  }
+
+  #drainBacklogs(ranking: Ranking, count: number, demand: Demand, nowMs: number, isLastChance: boolean): void {
+    const reservations = this.#reservations
+    for (const source of this.sources.all) if (this.#mayDrain(source, ranking)) this.#awaitTurn(source)
     const portions = this.#portions(ranking, count - reservations.count(), nowMs)
     while (count > reservations.count() && this.#backlogs.length > 0) {
       const { source } = this.#backlogs.shift()
