@@ -67,6 +67,8 @@ export interface ConsumerInner {
   doRebalance(): Promise<boolean>
   /** A broker says that the group has changed. A rebalance follows. */
   notified?(address: string): void
+  /** A broker's features are known, for the first time on its connection. */
+  connected?(): void
   /** The connection to a broker has closed. */
   disconnected?(address: string): void
   /** A broker has accepted a heartbeat after a lost connection. */
@@ -197,6 +199,7 @@ export class ClientInstance {
     this.brokerApi = new BrokerApi(this.remoting)
     this.reads = new Reads(this.remoting, config.mqClientApiTimeout)
     this.features = new BrokerFeatures(this.remoting, clientId, (address, { compresses }) => {
+      for (const consumer of this.#consumers.values()) consumer.connected?.()
       if (!config.wireCompression || compresses) return
       const remedy = "that needs this package's broker, with the setting wireCompression=true"
       guarded(() => config.logger?.warn({ address }, `the connection to ${address} is not compressed; ${remedy}`))

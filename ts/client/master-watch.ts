@@ -27,6 +27,8 @@ interface Group {
   /** By name server. */
   readonly views: Map<string, View>
   readonly inFlight: Set<string>
+  /** By name server, the replicas that its last view had and the routes lacked. */
+  readonly unrouted: Map<string, readonly string[]>
   elected?: View
   confirmedMs: number
   urgentUntilMs: number
@@ -41,7 +43,7 @@ export interface MasterWatchContext {
   isUsed(brokerName: string): boolean
   /** A master was elected; {@link MasterWatch.correct} puts it into routes from now on. */
   elected(brokerName: string): void
-  /** A name server has a different master from the routes. */
+  /** A name server has a different master from the routes, or a replica that they lack. */
   outdated(): void
 }
 
@@ -139,7 +141,14 @@ export class MasterWatch {
   #watch(broker: BrokerData): void {
     // Urgent at first, because the client may have started in the middle of a failover.
     const urgentUntilMs = masterOf(broker) === undefined ? timers.now() + FAILOVER_MS : 0
-    const group: Group = { broker, views: new Map(), inFlight: new Set(), confirmedMs: -Infinity, urgentUntilMs }
+    const group: Group = {
+      broker,
+      views: new Map(),
+      inFlight: new Set(),
+      unrouted: new Map(),
+      confirmedMs: -Infinity,
+      urgentUntilMs
+    }
     this.#groups.set(broker.brokerName, group)
     this.#poll(group)
   }
@@ -202,9 +211,22 @@ export class MasterWatch {
     group.confirmedMs = timers.now()
     if (group.views.get(nameServers.chosen ?? '')?.epoch !== view.epoch) nameServers.prefer(address)
     if (isFirst) this.#schedule(group)
-    if (!hasMoved) return
+    if (!hasMoved) return this.#findReplicas(group, address, view)
     group.urgentUntilMs = 0
     elected(view.broker.brokerName)
+  }
+
+  /**
+   * A replica that has returned may be the next master within seconds, as in a rolling restart. By then it has to know
+   * the members of each group and their claims, so the routes cannot wait for their regular refresh.
+   */
+  #findReplicas(group: Group, address: string, { broker }: View): void {
+    const routed = new Set(group.broker.brokerAddrs.values())
+    const unrouted = [...broker.brokerAddrs.values()].filter(replica => !routed.has(replica))
+    const before = group.unrouted.get(address) ?? []
+    group.unrouted.set(address, unrouted)
+    // Only once, because the routes may come from a name server that does not list it.
+    if (unrouted.some(replica => !before.includes(replica))) this.#context.outdated()
   }
 }
 

@@ -159,9 +159,10 @@ export class Deployment {
   async #handle(member: string, messages: readonly MessageExt[], fail?: BatchContext['fail']): Promise<void> {
     const ids = messages.map(({ body }) => Number(String(body)))
     const failed = messages.filter((_, at) => !this.calls.has(ids[at]!) && this.callsDue(ids[at]!) > 1)
-    for (const id of ids) {
+    for (const [at, id] of ids.entries()) {
+      const { queueId, queueOffset } = messages[at]!
       this.calls.set(id, [...(this.calls.get(id) ?? []), member])
-      this.world.trace.count('consumed', `${id} of ${this.name} by ${member}`)
+      this.world.trace.count('consumed', `${id} of ${this.name} by ${member}, at ${queueId}:${queueOffset}`)
     }
     if (ids.some(id => id % SLOW_EVERY[this.kind] === 0)) {
       this.#runningSlowCalls++

@@ -85,3 +85,13 @@ test('without epochs, a failure and another master lead to one route refresh', a
   await pass(500)
   assert.deepEqual([events, watch.failsOver('x')], [['outdated'], false])
 })
+
+test('a replica that the routes lack leads to one route refresh for each name server that lists it', async t => {
+  const { masterAfter, pass, events } = await setUp(t, 1)
+  masterAfter({ 0: 'old', 1: 'slave' })
+  await pass(500)
+  assert.deepEqual(events, [])
+  masterAfter({ 0: 'old' })
+  for (let round = 0; round < 3; round++) await pass(500)
+  assert.deepEqual(events, ['outdated', 'outdated'])
+})

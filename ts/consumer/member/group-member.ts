@@ -255,6 +255,7 @@ export class GroupMember {
       },
       notified: address => view.notified(address),
       doRebalance: () => this.rebalance(),
+      connected: () => this.#claims?.connected(),
       disconnected: address => {
         this.#locks?.disconnected(address)
         this.#claims?.disconnected(address)

@@ -137,6 +137,11 @@ export class QueueClaims {
     this.#members = members
   }
 
+  /** A broker has responded on a new connection. If it is a slave, it has no copies yet. */
+  connected(): void {
+    this.#standby.update()
+  }
+
   /** The connection to a broker has closed, and its claims have ended. */
   disconnected(address: string): void {
     for (const [key, grantedAt] of this.#grantedAt) if (grantedAt === address) this.#grantedAt.delete(key)

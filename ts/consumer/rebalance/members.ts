@@ -57,6 +57,7 @@ export class Members {
 
   /** In a round, each broker is asked at most once. */
   startRound(): ListFor {
+    this.#returning.startRound()
     const responseOf = cached(address => this.#request(address))
     const listOf = cached(async address => this.#accept(address, await responseOf(address)))
     const isUsable = cached(address => this.#isUsable(address, responseOf(address)))

@@ -13,16 +13,26 @@ export class ReturningMembers {
   #known: readonly string[] = []
   /** The brokers whose list has been complete on their present connection. */
   readonly #trusted = new Set<string>()
-  /** The end of the grace period of each broker that was disconnected. It starts with the broker's first list. */
-  readonly #graceEndsMs = new Map<string, number | undefined>()
+  /** Those that have been distrusted since their last complete list. */
+  readonly #doubted = new Set<string>()
+  /** When the grace period of each member ends that a doubted list of this round lacks. Undefined before any list. */
+  #graceEndsMs: Map<string, number> | undefined
+  /** The same for the last round that had a list. */
+  #earlierEndsMs = new Map<string, number>()
 
   /**
-   * The connection to a broker has closed, or the broker is no longer the master. A running grace period is not
-   * extended, so a dead member cannot stay forever.
+   * A member's grace period lasts until a whole round has not missed it. So a dead member cannot stay forever, even if
+   * another broker still lists it, and one that was found at the next master gets a new period when it is missed again.
    */
+  startRound(): void {
+    this.#earlierEndsMs = this.#graceEndsMs ?? this.#earlierEndsMs
+    this.#graceEndsMs = undefined
+  }
+
+  /** The connection to a broker has closed, or the broker is no longer the master. */
   distrustList(address: string): void {
     this.#trusted.delete(address)
-    if (!this.#graceEndsMs.has(address)) this.#graceEndsMs.set(address, undefined)
+    this.#doubted.add(address)
   }
 
   /** The members that this broker lacks are not worth waiting for. */
@@ -38,12 +48,15 @@ export class ReturningMembers {
   /** A broker's list of members, and those that may still return to it. */
   complete(address: string, listed: readonly string[]): readonly string[] {
     const nowMs = timers.now()
-    const endMs = this.#graceEndsMs.has(address) ? (this.#graceEndsMs.get(address) ?? nowMs + GRACE_MS) : nowMs
-    const awaited = nowMs < endMs ? this.#known.filter(member => !listed.includes(member)) : []
+    const endsMs = (this.#graceEndsMs ??= new Map())
+    const missing = this.#doubted.has(address) ? this.#known.filter(member => !listed.includes(member)) : []
+    for (const member of missing) endsMs.set(member, this.#earlierEndsMs.get(member) ?? nowMs + GRACE_MS)
+    const awaited = missing.filter(member => nowMs < endsMs.get(member)!)
     this.isWaiting = awaited.length > 0
-    if (this.isWaiting) this.#graceEndsMs.set(address, endMs)
-    else this.#graceEndsMs.delete(address)
-    if (!this.isWaiting) this.#trusted.add(address)
+    if (!this.isWaiting) {
+      this.#doubted.delete(address)
+      this.#trusted.add(address)
+    }
     return (this.#known = [...listed, ...awaited])
   }
 }
