@@ -42,7 +42,8 @@ const DEFERRING_MODULES = new Set([
   'consumer/lite-topic/consumer.js',
   'consumer/pop/simple-consumer.js',
   'consumer/push-consumer.js',
-  'http/gateway.js'
+  'http/gateway.js',
+  'store/message-store.js'
 ])
 /** Every module loads these on first use. Each takes a millisecond or more, and none is called for every send. */
 const DEFERRED_BUILT_INS = new Set([

@@ -6,9 +6,9 @@ import type { Terminal } from './terminal.js'
 /** `rocketmq-native store`: one file a command in `store/`, loaded when it runs. */
 export function storeCommand(terminal: Terminal): Command {
   const store = new Command('store')
-    .summary('inspect the files of a stopped broker')
+    .summary('inspect the files of a broker or a MessageStore')
     .description(
-      'Inspects the store directory of a stopped broker, including Apache\'s.\nOnly "rebuild" and "lite-queues" write to it.'
+      'Inspects a store directory, including Apache\'s. Only "rebuild" and "lite-queues" write to it.\n"ls", "stats" and "cat" also work while this package\'s single broker runs on it.'
     )
   const add = (name: string, summary: string): Command => {
     const command = new Command(name).summary(summary).description(summary)

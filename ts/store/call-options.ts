@@ -2,7 +2,7 @@
 import type Long from 'long'
 import { checkedSignal } from '../abort-listeners.js'
 import { type LongLike, toLong } from '../message/record.js'
-import { type OptionsOf, bool, checkOptionNames, custom, readOptions } from '../options.js'
+import { bool, checkOptionNames, custom, readOptions } from '../options.js'
 import { isDate } from '../realm.js'
 import { checkObject, refuse, tagsOf, timeOf } from './arguments.js'
 import type { GetRequest, PutOptions, QueryRequest, Range } from './types.js'
@@ -33,7 +33,13 @@ const RANGE = {
   signal: custom<AbortSignal | undefined>(undefined, (_, given) => checkedSignal(given))
 } satisfies Record<keyof Range, unknown>
 
-export type CheckedRange = OptionsOf<typeof RANGE>
+export interface CheckedRange {
+  readonly from: Place | undefined
+  readonly to: Place | undefined
+  readonly tags: readonly string[] | undefined
+  readonly follow: boolean
+  readonly signal: AbortSignal | undefined
+}
 
 /** @param call its name, for the error */
 export function readRange(call: string, range: Range): CheckedRange {

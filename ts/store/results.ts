@@ -16,7 +16,7 @@ import {
 /** The addon adds this to the status of a get that has passed damaged messages. */
 const DAMAGED = 0x100
 
-/** A result whose offsets are readable in JSON and in a log. */
+/** The result of a read, whose offsets are readable in JSON and in a log. */
 abstract class Printed {
   /** All fields. 64-bit integers are strings, to keep their precision. */
   toJSON(): object {
@@ -25,8 +25,12 @@ abstract class Printed {
 
   /** What `util.inspect` and `console.log` print: {@link toJSON}. */
   [inspect.custom](_depth: number, options: InspectOptions): string {
-    return `${this.constructor.name} ${inspect(this.toJSON(), options)}`
+    return printed(this, options)
   }
+}
+
+function printed(result: { toJSON(): object }, options: InspectOptions): string {
+  return `${result.constructor.name} ${inspect(result.toJSON(), options)}`
 }
 
 function withOffsetsAsText(fields: object): object {
@@ -35,7 +39,7 @@ function withOffsetsAsText(fields: object): object {
 }
 
 /** The status and position of a stored message. */
-export class PutResult extends Printed {
+export class PutResult {
   /** Whether the message was flushed as `flushDiskType` requires. */
   readonly status: PutMessageStatus = 'PUT_OK'
   /** The store time, in milliseconds since 1970. */
@@ -49,7 +53,6 @@ export class PutResult extends Printed {
   readonly #host: string | Host
 
   constructor(at: Int32Array, index: number, storeTimestamp: number, msgId: string, host: string | Host) {
-    super()
     this.storeTimestamp = storeTimestamp
     this.msgId = msgId
     this.#queueLow = at[index]!
@@ -76,9 +79,14 @@ export class PutResult extends Printed {
   }
 
   /** All fields. 64-bit integers are strings, to keep their precision. */
-  override toJSON(): object {
+  toJSON(): object {
     const { queueOffset, commitLogOffset, offsetMsgId } = this
     return withOffsetsAsText({ ...this, queueOffset, commitLogOffset, offsetMsgId })
+  }
+
+  /** What `util.inspect` and `console.log` print: {@link toJSON}. */
+  [inspect.custom](_depth: number, options: InspectOptions): string {
+    return printed(this, options)
   }
 }
 

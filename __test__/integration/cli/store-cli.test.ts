@@ -8,6 +8,7 @@ import { describe, it } from 'node:test'
 import { MessageStore } from '../../../ts/index.js'
 import { cli, main, spawnCli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { storeWithOddTopic } from '../helpers/odd-topics.js'
 
 /** Three queues with 100 messages each. */
 async function filled(directory: string): Promise<void> {
@@ -124,10 +125,7 @@ describe('rocketmq-native store', () => {
 
   it('says all there is of a message, prepared offset included', async () => {
     using directory = new TemporaryDirectory()
-    {
-      await using store = await MessageStore.open({ directory: directory.path })
-      await store.put({ topic: 'Büro', body: 'x', preparedTransactionOffset: 2n ** 40n })
-    }
+    await storeWithOddTopic(directory.path, { topic: 'Büro', body: 'x', preparedTransactionOffset: 2n ** 40n })
     const { lines } = await run('cat', directory.path, '--topic', 'Büro')
     const [message] = lines.map(line => JSON.parse(line) as Record<string, unknown>)
     assert.equal(message!['preparedTransactionOffset'], '1099511627776')
@@ -136,10 +134,7 @@ describe('rocketmq-native store', () => {
 
   it('lists topics with control characters readably, and passes over files that are not there', async () => {
     using directory = new TemporaryDirectory()
-    {
-      await using store = await MessageStore.open({ directory: directory.path })
-      await store.put({ topic: 'Red\u001b[31m', body: '\u009b31m\u202e' })
-    }
+    await storeWithOddTopic(directory.path, { topic: 'Red\u001b[31m', body: '\u009b31m\u202e' })
     await symlink(join(directory.path, 'gone'), join(directory.path, 'link'))
     const ls = (await run('ls', directory.path)).lines.join('\n')
     assert.match(ls, /^Red\\x1b\[31m +0 /m)
@@ -185,7 +180,7 @@ describe('rocketmq-native store', () => {
     }
   })
 
-  it('leaves with one line where there is no store, or one that runs', async () => {
+  it('leaves with one line where there is no store, or a running one is to be checked', async () => {
     using directory = new TemporaryDirectory()
     for (const command of ['ls', 'stats', 'cat', 'verify', 'rebuild']) {
       await using child = cli('store', command, directory.path)
@@ -193,10 +188,18 @@ describe('rocketmq-native store', () => {
     }
     await using store = await MessageStore.open({ directory: directory.path })
     await store.put({ topic: 'T', body: 'x' })
-    for (const command of ['ls', 'stats', 'cat', 'verify', 'rebuild']) {
+    for (const command of ['verify', 'rebuild']) {
       await using child = cli('store', command, directory.path)
       await child.failsWith(/is in use/)
     }
+  })
+
+  it('shows what a running store has flushed', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path, flushDiskType: 'SYNC_FLUSH' })
+    await store.put({ topic: 'T', body: 'x' })
+    assert.match((await run('ls', directory.path)).lines.join('\n'), /^T +0 /m)
+    assert.equal(JSON.parse((await run('cat', directory.path)).lines[0]!).body, 'x')
   })
 
   it('names the newest format of which a directory has a file', async () => {

@@ -10,7 +10,7 @@ export function bodies(messages: Messages): Promise<string[]> {
 }
 
 /** Runs a loop in the background. If it fails, so does the test. */
-export function follow(messages: Messages) {
+export function collect(messages: Messages) {
   const found: string[] = []
   const ended = (async () => {
     for await (const { body } of messages) found.push(body.toString())

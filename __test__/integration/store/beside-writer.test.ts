@@ -9,7 +9,7 @@ import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { createTopic } from '../../support/servers/retention.js'
 import { until } from '../../support/until.js'
-import { SMALL_STORE_FILES, bodies, follow } from '../helpers/store-loops.js'
+import { SMALL_STORE_FILES, bodies, collect } from '../helpers/store-loops.js'
 
 const NEVER_MS = 2 ** 31 - 1
 
@@ -21,7 +21,7 @@ describe('a read-only store beside a writer', () => {
     writer.append({ topic: 'T', body: 'first' })
     await writer.flush()
     await using reader = await MessageStore.open({ ...options, readOnly: true })
-    const log = follow(reader.log({ follow: true }))
+    const log = collect(reader.log({ follow: true }))
     await log.untilCount(1)
     for (const [i, body] of numbered('event-', 900).entries()) {
       writer.append({ topic: `T${i % 2}`, queueId: i % 3, body, keys: body })
@@ -40,7 +40,7 @@ describe('a read-only store beside a writer', () => {
     await writer.put(numbered('event-', 600).map(body => ({ topic: 'T', body })))
     await writer.flush()
     await using reader = await MessageStore.open({ directory: directory.path, readOnly: true })
-    const loop = follow(reader.queue('T', 0, { from: 599, follow: true }))
+    const loop = collect(reader.queue('T', 0, { from: 599, follow: true }))
     assert.ok((await writer.truncate('T', 0, 599)).freedBytes > 0)
     await until('the reader has the new start', () => reader.minOffset('T').eq(599))
     await writer.put({ topic: 'T', body: 'later' })
@@ -58,7 +58,7 @@ describe('a read-only store beside a writer', () => {
         store.appendBatch([0, 1, 2].map(i => ({ topic: 'T', body: String(next + i) })))
       }, 1))`
     await using reader = await MessageStore.open({ directory: directory.path, readOnly: true })
-    const loop = follow(reader.queue('T', 0, { follow: true }))
+    const loop = collect(reader.queue('T', 0, { follow: true }))
     for (let start = 0; start < 2; start++) {
       const writer = new OwnedProcess(process.execPath, ['-e', script])
       const count = loop.bodies.length + 600
@@ -80,7 +80,7 @@ describe('a read-only store beside a writer', () => {
     await using admin = await startAdmin(server)
     await using producer = await startProducer(server)
     await using reader = await MessageStore.open({ directory: directory.path, readOnly: true })
-    const loop = follow(reader.queue('Orders', 0, { follow: true }))
+    const loop = collect(reader.queue('Orders', 0, { follow: true }))
     await createTopic(admin, 'Orders')
     const texts = numbered('order-', 20)
     await sendTexts(producer, 'Orders', texts)

@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { Message, MessageStore, OffsetConflictError, defineTopic } from '../../../ts/index.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
-import { SMALL_STORE_FILES, bodies, follow } from '../helpers/store-loops.js'
+import { SMALL_STORE_FILES, bodies, collect } from '../helpers/store-loops.js'
 
 const Accounts = defineTopic('Accounts', {
   opened: z.object({ owner: z.string() }),
@@ -161,8 +161,8 @@ describe('a read', () => {
 describe('a loop that follows', () => {
   it('gets old and new messages once each, also of a queue that does not exist yet', async () => {
     append(2)
-    const loops = [store.queue('T', 0, { follow: true }), store.queue('T', 1, { follow: true })].map(follow)
-    const log = follow(store.log({ follow: true }))
+    const loops = [store.queue('T', 0, { follow: true }), store.queue('T', 1, { follow: true })].map(collect)
+    const log = collect(store.log({ follow: true }))
     await log.untilCount(2)
     append(1, 1)
     append(600)
@@ -174,9 +174,9 @@ describe('a loop that follows', () => {
 
   it('ends when its signal fires, at its last offset, and when the store closes', async () => {
     const controller = new AbortController()
-    const aborted = follow(store.queue('T', 0, { follow: true, signal: controller.signal }))
-    const bounded = follow(store.queue('T', 0, { follow: true, to: 2 }))
-    const endless = follow(store.log({ follow: true }))
+    const aborted = collect(store.queue('T', 0, { follow: true, signal: controller.signal }))
+    const bounded = collect(store.queue('T', 0, { follow: true, to: 2 }))
+    const endless = collect(store.log({ follow: true }))
     append(1)
     await aborted.untilCount(1)
     controller.abort()

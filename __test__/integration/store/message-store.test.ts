@@ -21,6 +21,7 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
 import { heldIn, onLinux } from '../helpers/held-files.js'
+import { storeWithOddTopic } from '../helpers/odd-topics.js'
 import { SMALL_STORE_FILES, bodies } from '../helpers/store-loops.js'
 
 function numbered(count: number, topic = 'Topic', queueId = 0): { topic: string; queueId: number; body: string }[] {
@@ -300,6 +301,17 @@ describe('MessageStore', () => {
       assert.throws(() => store.query({ topic: 'T', key: 'k' }), { name: 'StoreError', message: /cannot read .*index/ })
       assert.equal(store.get({ topic: 'T', offset: 0 }).messages.length, 1)
     })
+
+  it('finds and gives back topics that are not ASCII', async () => {
+    for (const topic of ['日本', 'grüße']) {
+      using directory = new TemporaryDirectory()
+      await storeWithOddTopic(directory.path, { topic, body: 'x', keys: 'k' })
+      await using store = await MessageStore.open({ directory: directory.path })
+      const [message] = store.get({ topic, offset: 0 }).messages
+      assert.equal(message?.topic, topic)
+      for (const key of ['k', message.msgId]) assert.equal(store.query({ topic, key }).messages[0]?.topic, topic)
+    }
+  })
 
   it('is not misled by keys that share a hash', async () => {
     using directory = new TemporaryDirectory()

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import '../../support/background-errors.js'
 import { MessageStore, startServer } from '../../../ts/index.js'
+import { cli } from '../../support/cli.js'
 import { TestConsumer, numbered, startAdmin } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -41,6 +42,18 @@ describe('a broker on the directory of a store', () => {
     await using consumer = await TestConsumer.start(server, { topic: 'Events' })
     await consumer.untilReceived(TEXTS.length)
     assert.deepEqual(consumer.bodies, TEXTS)
+  })
+
+  it('finds nothing to repair or report, also after a truncation', async () => {
+    await write({ commitLogFileBytes: 4_096 })
+    {
+      await using store = await MessageStore.open({ directory: directory.path })
+      for (const { queueId, maxOffset } of store.queues()) await store.truncate('Events', queueId, maxOffset.sub(1))
+      assert.ok((await store.stats()).commitLog.minOffset.gt(0))
+    }
+    await using verify = cli('store', 'verify', directory.path)
+    assert.equal(await verify.exited(), 0)
+    assert.match(verify.lines.at(-1)!, /^faults +none$/)
   })
 
   it('keeps the retention of the store, unless it is given another', async () => {

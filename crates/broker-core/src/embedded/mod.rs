@@ -20,8 +20,8 @@ pub(crate) use topics::queue_counts;
 const UNLISTED: &str = "topicsIncomplete";
 
 /// Every broker, Apache's too, leaves one of these. A store writes `topics.json` only after `embedded.conf`.
-const FILES_OF_BROKERS: [&str; 4] =
-    ["config/topics.json", "config/topics.json.bak", "config/consumerOffset.json", "stateFiles.json"];
+const FILES_OF_BROKERS: [&str; 5] =
+    ["config/topics.json", "config/topics.json.bak", "config/consumerOffset.json", "stateFiles.json", "timercheck"];
 
 /// Each listing rewrites the whole file, so the queues that are created in this time share one.
 const LISTING_INTERVAL: Duration = Duration::from_secs(1);
@@ -178,7 +178,12 @@ fn sync_root(store: &MessageStore) -> Result<(), StoreError> {
 
 /// Whether a store has made the directory. One that only opens a broker's directory must not change its retention.
 fn is_of_store(fs: &dyn Fs, root: &Path) -> Result<bool, StoreError> {
-    Ok(exists(fs, &root.join(settings::FILE))? || !has_broker_run(fs, root)?)
+    Ok(has_settings(fs, root)? || !has_broker_run(fs, root)?)
+}
+
+/// Whether the settings of a store are recorded in the directory.
+pub(crate) fn has_settings(fs: &dyn Fs, root: &Path) -> Result<bool, StoreError> {
+    exists(fs, &root.join(settings::FILE))
 }
 
 fn has_broker_run(fs: &dyn Fs, root: &Path) -> Result<bool, StoreError> {

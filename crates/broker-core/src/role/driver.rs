@@ -13,6 +13,7 @@ use super::inventory::Inventory;
 use super::states::states;
 use crate::context::Core;
 use crate::derived::{Occasion, Presence};
+use crate::embedded;
 use crate::error::{Attempt, BrokerError};
 use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
@@ -40,7 +41,7 @@ impl Driver {
         expiry::connect(&driver.core);
         super::read_offsets::connect(&driver.core);
         super::holds::connect(&driver.core);
-        driver.report_losses()?;
+        driver.report_losses(&**fs)?;
         for follower in driver.followers() {
             // A broker has to start on a full disk. The service repeats and reports a failure.
             let _ = driver.rewind(follower, driver.core.store.max_physical_offset());
@@ -51,16 +52,20 @@ impl Driver {
         Ok(Arc::new(driver))
     }
 
-    fn report_losses(&self) -> Result<(), StoreError> {
+    fn report_losses(&self, fs: &dyn Fs) -> Result<(), StoreError> {
         let config = self.core.meta.config();
-        // Nothing is missing from the directory of a plain `MessageStore`.
         let mut files = states(&self.core).flat_map(|(listed, _)| listed.checkpoints);
-        let was_broker = files.any(|file| self.inventory.presence(file) != Presence::Absent)
+        let is_used = files.any(|file| self.inventory.presence(file) != Presence::Absent)
             || self.core.store.min_physical_offset() > 0;
+        // A `MessageStore` writes only some of the files, so there only the inventory shows a loss.
+        let expects_files = is_used && !embedded::has_settings(fs, &config.store.root)?;
         for (listed, state) in states(&self.core) {
             let damage = state.follower().and_then(|follower| follower.checkpoint()?.damage.as_deref());
             for &file in listed.checkpoints {
-                let presence = if was_broker { self.inventory.presence(file) } else { Presence::Found };
+                let presence = match self.inventory.presence(file) {
+                    Presence::Absent if !expects_files => Presence::Found,
+                    presence => presence,
+                };
                 let cause = match (damage, state.loss(&self.core.writer, file, presence)?) {
                     (_, Some(loss)) => format!("{}; {loss}", damage.unwrap_or("it is missing or outdated")),
                     (Some(damage), None) => damage.to_owned(),
