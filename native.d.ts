@@ -131,6 +131,8 @@ export declare class NativeMessageStore {
   positionByTime(timestampMs: number): bigint
   /** Offsets of one queue; null if there is no such queue. */
   offsets(topic: number, queueId: number): NativeStoredQueue | null
+  /** Where the commit log ended when a broker last deleted a topic; null if none has. */
+  deletedAt(topic: string): number | null
   /** All queues, by topic and number. */
   queues(): Array<NativeStoredQueue>
   /** The commit log's bounds. */

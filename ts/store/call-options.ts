@@ -44,7 +44,12 @@ export interface CheckedRange {
 /** @param call its name, for the error */
 export function readRange(call: string, range: Range): CheckedRange {
   checkObject('range', range)
-  return readOptions(call, RANGE, range)
+  const checked = readOptions(call, RANGE, range)
+  if (checked.follow && typeof checked.to === 'number') {
+    // A quiet store would never show that the time has passed.
+    refuse('to', 'an offset in a loop that follows (a signal can end it at a time)', range.to)
+  }
+  return checked
 }
 
 export function placeOf(what: string, given: LongLike | Date): Place {

@@ -20,7 +20,7 @@ import { type Sequence, messagesOf, reportGap } from './loops.js'
 import { type MessageStoreOptions, STORE_OPTIONS, type StoreSettings } from './options.js'
 import { type HeadFields, PutWriter } from './put-writer.js'
 import { type Read, type ReadResult, RecordReader } from './record-reader.js'
-import { GetResult, type PutResult, QueryResult } from './results.js'
+import { GetResult, type PutResult, QueryResult, withReadableOffsets } from './results.js'
 import { attempt, rethrow, storeError } from './store-error.js'
 import type {
   GetMessageResult,
@@ -87,7 +87,7 @@ export class MessageStore {
   /** Whether the last put waits for the flush. */
   #waits = false
   /** Resolves when all truncations so far have ended. */
-  #truncations: Promise<void> | undefined
+  #truncations: Promise<unknown> | undefined
   #closed: Promise<void> | undefined
 
   private constructor(
@@ -272,9 +272,13 @@ export class MessageStore {
     const name = nameOf(topic)
     checkQueue(name, queueId)
     checkWellFormed(name)
-    const truncated = this.#native.truncate(name, queueId, offsetOf('before', before)).catch(rethrow)
+    const offset = offsetOf('before', before)
+    // One at a time, because each would wait for the others on a thread of Node's small pool.
+    const truncated = Promise.resolve(this.#truncations).then(() =>
+      this.#native.truncate(name, queueId, offset).catch(rethrow)
+    )
     // Its caller gets its error.
-    this.#truncations = Promise.allSettled([this.#truncations, truncated]).then(() => undefined)
+    this.#truncations = truncated.catch(() => undefined)
     return truncated
   }
 
@@ -408,7 +412,9 @@ export class MessageStore {
   queues(): StoredQueue[] {
     this.#open()
     // A queue at offset 0 was created for a rejected message, or for a prepared one, which is in no queue.
-    return this.#native.queues().flatMap(queue => (queue.maxOffset === 0n ? [] : storedQueue(queue)))
+    return this.#native
+      .queues()
+      .flatMap(queue => (queue.maxOffset === 0n ? [] : withReadableOffsets(storedQueue(queue))))
   }
 
   /** Lists all topics that have a queue. */
@@ -422,7 +428,8 @@ export class MessageStore {
    *
    * @throws InvalidArgumentError if a value of the range is invalid, ConfigError if a name is unknown
    * @throws ProtocolError if the topic is a definition, and a message does not fit it
-   * @throws StoreError if a file cannot be read, or if the loop follows and the next messages have been deleted
+   * @throws StoreError if a file cannot be read, a broker deletes the topic, or the loop follows and the next messages
+   *   have been deleted
    */
   queue<Topic extends AnyTopic>(
     topic: NameOr<Topic>,
@@ -436,11 +443,20 @@ export class MessageStore {
   #queueSequence(given: string | TopicDefinition, queueId: number, givenRange: Range): Sequence {
     const range = readRange('queue()', givenRange)
     const topic = nameOf(given)
+    checkQueue(topic, queueId)
+    // Only a broker deletes topics, so a writer's topics stay.
+    const deletedAt = (): number | null => (this.readOnly ? this.#native.deletedAt(topic) : null)
+    let knownDeletion = deletedAt()
     return {
       range,
       bounds: () => [this.minOffset(topic, queueId), this.maxOffset(topic, queueId)],
       offsetAt: timeMs => this.offsetByTime(topic, queueId, timeMs),
       read: offset => {
+        const deletion = deletedAt()
+        if (deletion !== null && deletion !== knownDeletion && offset.gt(0)) {
+          throw new StoreError(`topic ${topic} was deleted, so its offsets have started again; begin a new loop at 0`)
+        }
+        knownDeletion = deletion
         const result = this.get({ topic, queueId, offset, maxCount: ITERATION_COUNT, tags: range.tags })
         reportGap(topic, queueId, offset, result, range.follow)
         return { messages: result.messages, next: result.nextBeginOffset }
@@ -507,21 +523,23 @@ export class MessageStore {
   async stats(): Promise<StoreStats> {
     this.#open()
     const { min, max, flushed } = this.#native.positions()
-    const queues = this.queues().map(queue => ({ ...queue, depth: queue.maxOffset.sub(queue.minOffset) }))
+    const queues = this.queues().map(queue =>
+      withReadableOffsets({ ...queue, depth: queue.maxOffset.sub(queue.minOffset) })
+    )
     const [commitLog, consumeQueue, index, archive] = await Promise.all(
       [this.#log, ...['consumequeue', 'index', 'archive'].map(name => join(this.directory, name))].map(async folder => {
         const files = (await filesUnder(folder)).filter(({ path }) => dirname(path) !== LOG_OWNER)
         return { files: files.length, bytes: files.reduce((sum, { bytes }) => sum + bytes, 0) }
       })
     )
-    return {
+    const stats = {
       directory: this.directory,
-      commitLog: {
+      commitLog: withReadableOffsets({
         minOffset: toLongOf(min),
         maxOffset: toLongOf(max),
         flushedOffset: toLongOf(flushed),
         ...commitLog!
-      },
+      }),
       consumeQueue: consumeQueue!,
       index: index!,
       archive: archive!,
@@ -529,11 +547,12 @@ export class MessageStore {
       depth: queues.reduce((sum, { depth }) => sum.add(depth), Long.ZERO),
       queues
     }
+    return withReadableOffsets(stats)
   }
 
   /**
-   * Flushes the store and unlocks the directory. The loops that follow end, and other calls throw afterwards.
-   * Idempotent.
+   * Flushes the store and unlocks the directory. The loops that follow end where they are, and other calls throw
+   * afterwards. Idempotent.
    *
    * @throws StoreError if the flush failed, or the topics could not be listed for a broker; the next open repairs that
    */

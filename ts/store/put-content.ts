@@ -1,8 +1,7 @@
 /** Reads a message that is put, by the rules of a send. */
 import { InvalidArgumentError } from '../errors.js'
 import { Fields } from '../message/fields.js'
-import { adviceFor } from '../message/job-fields.js'
-import { DELAY_FIELDS, Message, type MessageInit, isIgnoredField, jobFieldsOf, rawBodyOf } from '../message/message.js'
+import { DELAY_FIELDS, Message, isIgnoredField, jobFieldsOf, rawBodyOf } from '../message/message.js'
 import { MessageExt } from '../message/message-ext.js'
 import { nextUniqueCount, uniqueId, uniqueIdHead } from '../message/message-id.js'
 import { MessageConst, checkPropertyText, encodeProperty } from '../message/properties.js'
@@ -145,17 +144,19 @@ export class PutContent {
 
 /** @throws InvalidArgumentError that names the field */
 function checkNeedsNoBroker(message: Message, given: object): void {
-  const name = fieldForBroker(message, given)
+  const [jobField] = jobFieldsOf(message) ?? []
+  const name = jobField ?? fieldForBroker(message, given)
   if (name === undefined) return
   const advice = name === 'deduplicationId' ? 'use the option expectedOffset' : 'send the message to a broker'
-  const cause =
-    adviceFor(name) === undefined || name === 'deduplicationId' ? 'only a broker acts on it' : 'no message has it'
-  throw new InvalidArgumentError(`a store cannot honor the field ${name}, because ${cause}: leave it out, or ${advice}`)
+  const why = jobField === undefined ? `only a broker acts on it: leave it out, or ${advice}` : 'no message has it'
+  throw new InvalidArgumentError(`a store cannot honor the field ${name}, because ${why}`)
 }
 
 function fieldForBroker(message: Message, given: object): string | undefined {
-  if (message.delayed)
-    return DELAY_FIELDS.keys().find(name => Number(given[name as keyof object] ?? 0) !== 0) ?? 'delayMs'
-  const isSet = (name: keyof MessageInit & keyof Message): boolean => (message[name] ?? -1) !== -1
-  return (['deduplicationId', 'liteTopic', 'priority'] as const).find(isSet) ?? jobFieldsOf(message)?.[0]
+  if (message.deduplicationId !== undefined) return 'deduplicationId'
+  if (message.liteTopic !== undefined) return 'liteTopic'
+  if ((message.priority ?? -1) !== -1) return 'priority'
+  if (!message.delayed) return undefined
+  const fields = given as Readonly<Record<string, unknown>>
+  return DELAY_FIELDS.keys().find(name => Number(fields[name] ?? 0) !== 0) ?? 'delayMs'
 }

@@ -38,6 +38,17 @@ function withOffsetsAsText(fields: object): object {
   return Object.fromEntries(entries) as object
 }
 
+const AS_TEXT: PropertyDescriptor = {
+  value(this: object): object {
+    return withOffsetsAsText(this)
+  }
+}
+
+/** Makes a plain object print and serialize its 64-bit integers as strings. It stays plain for comparisons. */
+export function withReadableOffsets<Fields extends object>(fields: Fields): Fields {
+  return Object.defineProperties(fields, { toJSON: AS_TEXT, [inspect.custom]: AS_TEXT })
+}
+
 /** The status and position of a stored message. */
 export class PutResult {
   /** Whether the message was flushed as `flushDiskType` requires. */

@@ -158,7 +158,7 @@ export interface Range {
   /** Where to begin. @default the oldest message */
   readonly from?: LongLike | Date | undefined
   /**
-   * The loop ends before the first message at or after this.
+   * The loop ends before the first message at or after this. With `follow` it must be an offset.
    * @default the end when the loop starts, unless it follows
    */
   readonly to?: LongLike | Date | undefined

@@ -74,6 +74,27 @@ describe('a read-only store beside a writer', () => {
     assert.ok(loop.bodies.every((body, offset) => body === String(offset)))
   })
 
+  it(
+    'shows no message of a deleted topic, and ends the loop over its queue with an error',
+    { timeout: 45_000 },
+    async () => {
+      using directory = new TemporaryDirectory()
+      await using server = await startServer({ dataDir: directory.path })
+      await using admin = await startAdmin(server)
+      await using producer = await startProducer(server)
+      await using reader = await MessageStore.open({ directory: directory.path, readOnly: true })
+      await createTopic(admin, 'Orders')
+      const { offsetMsgId } = await producer.send({ topic: 'Orders', body: 'old', keys: 'k' })
+      const loop = reader.queue('Orders', 0, { follow: true })
+      await loop.next()
+      await admin.topics.delete('Orders')
+      await assert.rejects(loop.next(), { name: 'StoreError', message: /topic Orders was deleted/ })
+      assert.ok(!(await bodies(reader.log())).includes('old'))
+      assert.deepEqual(reader.query({ topic: 'Orders', key: 'k' }).messages, [])
+      assert.equal(reader.messageAt(offsetMsgId!), undefined)
+    }
+  )
+
   it('follows a running broker', async () => {
     using directory = new TemporaryDirectory()
     await using server = await startServer({ dataDir: directory.path })

@@ -4,6 +4,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { inspect } from 'node:util'
+import { NativeMessageStore } from '#binding'
 import { z } from 'zod'
 import { Message, MessageStore, OffsetConflictError, defineTopic } from '../../../ts/index.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -95,6 +96,8 @@ describe('a put', () => {
     assert.equal(JSON.parse(JSON.stringify(result)).queueOffset, '7')
     assert.match(inspect(result), /queueOffset: '7'/)
     assert.equal(JSON.parse(JSON.stringify(store.get({ topic: 'T', offset: 7 }))).nextBeginOffset, '8')
+    assert.match(JSON.stringify(await store.stats()), /"depth":"8","queues":.*"maxOffset":"8"/)
+    assert.match(inspect(store.queues()), /maxOffset: '8'/)
   })
 })
 
@@ -120,6 +123,7 @@ describe('a put with an expected offset', () => {
   it('is never ignored because it is misplaced or misspelt', () => {
     const message = { topic: 'T', body: 'x' }
     assert.throws(() => store.append({ ...message, expectedOffset: 5 } as never), /pass it as put\(/)
+    assert.throws(() => store.append({ ...message, queue: 5 } as never), /did you mean queueId/)
     assert.throws(() => store.append(message, { expectOffset: 5 } as never), /did you mean expectedOffset/)
   })
 })
@@ -189,6 +193,10 @@ describe('a loop that follows', () => {
     assert.deepEqual([aborted.bodies, bounded.bodies], [['0'], ['0', '1']])
   })
 
+  it('refuses to end at a time, which a quiet queue would never reach', async () => {
+    await assert.rejects(bodies(store.queue('T', 0, { follow: true, to: new Date(0) })), /to must be an offset/)
+  })
+
   it('fails instead of skipping messages that were truncated', async () => {
     append(5)
     await store.truncate('T', 0, 3)
@@ -197,8 +205,6 @@ describe('a loop that follows', () => {
 })
 
 describe('truncate()', () => {
-  const logFiles = () => readdirSync(join(directory.path, 'commitlog')).filter(name => /^\d+$/.test(name)).length
-
   it('drops the first messages of one queue from every read, for good', async () => {
     append(5, 0)
     append(2, 1)
@@ -216,16 +222,33 @@ describe('truncate()', () => {
   it('frees files at once, but none in which another queue still has a message', async () => {
     append(1, 0, 'Other')
     append(1_000)
-    const files = logFiles()
     assert.deepEqual(await store.truncate('T', 0, 1_000), { droppedMessages: 1_000, freedBytes: 0 })
     assert.deepEqual(await bodies(store.log()), ['0'])
     const { freedBytes } = await store.truncate('Other', 0, 1)
-    assert.ok(files > 5)
-    assert.equal(freedBytes, (files - logFiles()) * SMALL_STORE_FILES.commitLogFileBytes)
-    assert.ok(logFiles() <= 2)
+    const names = readdirSync(join(directory.path, 'commitlog')).filter(name => /^\d+$/.test(name))
+    assert.equal(Math.min(...names.map(Number)), freedBytes)
+    const { maxOffset } = (await store.stats()).commitLog
+    assert.ok(freedBytes > 0 && maxOffset.sub(freedBytes).lte(SMALL_STORE_FILES.commitLogFileBytes))
     await reopen()
     assert.equal(store.append({ topic: 'T', body: 'x' }).queueOffset.toNumber(), 1_000)
     assert.equal(store.append({ topic: 'Other', body: 'x' }).queueOffset.toNumber(), 1)
+  })
+
+  it("leaves Node's threads to other work while many calls wait", async t => {
+    const queueIds = Array.from({ length: 24 }, (_, queueId) => queueId)
+    for (const queueId of queueIds) append(1, queueId)
+    let inFlight = 0
+    let mostInFlight = 0
+    const { truncate } = NativeMessageStore.prototype
+    t.mock.method(NativeMessageStore.prototype, 'truncate', function (this: NativeMessageStore, ...given) {
+      mostInFlight = Math.max(mostInFlight, ++inFlight)
+      return truncate.apply(this, given).finally(() => inFlight--)
+    })
+    const truncations = queueIds.map(queueId => store.truncate('T', queueId, 1))
+    await reopen()
+    await Promise.all(truncations)
+    assert.equal(mostInFlight, 1)
+    assert.deepEqual(await bodies(store.log()), [])
   })
 
   it('refuses an offset that the queue has not reached, and never moves its start back', async () => {

@@ -135,7 +135,7 @@ impl NativeMessageStore {
         })
     }
 
-    /// Reads records of the commit log from a position on, in the same way, except those that were purged. The summary
+    /// Reads records of the commit log from a position on, in the same way, except those that were dropped. The summary
     /// has only the next position.
     #[napi(catch_unwind)]
     #[allow(clippy::too_many_arguments, reason = "an object would cost more than the read")]
@@ -153,7 +153,7 @@ impl NativeMessageStore {
         let (mut read, mut first_left) = (Read::new(slab, at, next_slab), None);
         let store = self.opened.store();
         let found = store.each_record_from(join(low, high), max_count, max_bytes, |record| {
-            if store.is_cut_off(record) {
+            if store.is_dropped(record) {
                 return;
             }
             if read.has_enough(max_bytes) {
@@ -178,10 +178,13 @@ impl NativeMessageStore {
         high: i32,
     ) -> Result<u32> {
         let mut read = Read::new(slab, at, next_slab);
-        self.opened
-            .store()
-            .with_record_at(join(low, high), |record| read.push(record))
-            .map_err(|error| store_failure(&error))?;
+        let store = self.opened.store();
+        let found = store.with_record_at(join(low, high), |record| {
+            if !store.is_dropped(record) {
+                read.push(record);
+            }
+        });
+        found.map_err(|error| store_failure(&error))?;
         read.finish([0; 4])
     }
 
@@ -209,6 +212,12 @@ impl NativeMessageStore {
         let store = self.opened.store();
         let found = store.find_queue(known(&self.topics.lock(), topic)?, queue_id);
         Ok(found.map_err(|error| store_failure(&error))?.map(|queue| stored_queue(&store, &queue)))
+    }
+
+    /// Where the commit log ended when a broker last deleted a topic; null if none has.
+    #[napi(catch_unwind)]
+    pub fn deleted_at(&self, topic: String) -> Option<i64> {
+        self.opened.store().deletions().remove(&topic)
     }
 
     /// All queues, by topic and number.

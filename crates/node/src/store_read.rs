@@ -125,7 +125,8 @@ pub fn look_up(store: &MessageStore, request: &[u8], tags: Option<&TagFilter>, m
     let (max_count, topic_bytes, key_bytes) = (request.u32()?, request.u32()?, request.u32()?);
     let (topic, key) = (request.text(topic_bytes)?, request.text(key_bytes)?);
     let found = store.query_before(log_end, topic, IndexKey::Key(key), max_count as usize, times, |record| {
-        if tags.is_some_and(|tags| !tags.matches_record(record.record)) {
+        let lacks_tag = tags.is_some_and(|tags| !tags.matches_record(record.record));
+        if lacks_tag || store.is_deleted(topic, record.physical_offset()) {
             return false;
         }
         read.push(record);

@@ -164,9 +164,12 @@ impl StoreCheckpoint {
     }
 
     /// Writes the file again, which notifies the [readers](crate::StoreReader) that watch it.
-    pub(crate) fn touch(&self) -> Result<(), StoreError> {
+    pub(crate) fn touch(&self) {
         let state = self.state.lock();
-        self.file()?.write_all_at(&*state.page, 0).map_err(io_at("write", &self.path))
+        let write = |file: Arc<dyn File>| file.write_all_at(&*state.page, 0).map_err(io_at("write", &self.path));
+        if let Err(error) = self.file().and_then(write) {
+            tracing::debug!(cause = %error, "readers notice a change only with the next flush");
+        }
     }
 
     /// Makes the file durable if it changed.

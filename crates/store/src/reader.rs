@@ -22,7 +22,7 @@ use crate::{FileSizes, MessageStore, StoreConfig, StoreError};
 /// writer has those of this much more log on disk.
 const RENEWED_AFTER_BYTES: i64 = 256 * 1024 * 1024;
 
-/// How often a view is opened if the writer deletes files meanwhile.
+/// How often a view is opened if the writer deletes or creates files meanwhile.
 const ATTEMPTS: usize = 20;
 
 /// How long the first view waits for a writer that is recovering, and how often it looks.
@@ -168,8 +168,10 @@ impl ReadSource {
             let opened = if before.is_locked { self.open_running(&before) } else { self.open_stopped(&before) };
             let after = self.observe()?;
             let is_undisturbed = match (&opened, before.is_locked) {
+                // Also without a lock, because a writer may have come and gone meanwhile.
+                (Err(error), _) if is_changed_file(error) => false,
                 (_, false) => after == *before,
-                (Err(error), true) => !is_missing_file(error),
+                (Err(_), true) => true,
                 (Ok(view), true) => {
                     // A writer that rebuilds its queues withdraws their checkpoint first.
                     after.deletions == before.deletions
@@ -271,7 +273,9 @@ impl Observation {
     }
 }
 
-fn is_missing_file(error: &(dyn std::error::Error + 'static)) -> bool {
+/// Whether a file has vanished or appeared since it was looked for.
+fn is_changed_file(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut causes = std::iter::successors(Some(error), |error| error.source());
-    causes.any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::NotFound))
+    let is_change = |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists);
+    causes.any(|cause| cause.downcast_ref().is_some_and(is_change))
 }

@@ -414,9 +414,10 @@ impl MessageStore {
         self.while_open(|| log_read::records_from(&self.history.integrity, physical_offset, max_count, max_bytes, each))
     }
 
-    /// Whether a record of the commit log has expired or was purged, although its file is still there.
-    pub fn is_cut_off(&self, record: &RecordParts<'_>) -> bool {
-        self.history.is_cut_off(record)
+    /// Whether a record of the commit log has expired, or was purged or deleted, although its file is still there.
+    pub fn is_dropped(&self, record: &RecordParts<'_>) -> bool {
+        let is_deleted = |topic| self.is_deleted(topic, record.physical_offset());
+        self.history.is_cut_off(record) || str::from_utf8(record.topic).is_ok_and(is_deleted)
     }
 
     /// Commit log offsets of a topic's messages that have a key and were stored between two times (milliseconds since
@@ -511,8 +512,7 @@ impl MessageStore {
             let mut is_match = |offset| {
                 let time_if_dropped = |record: &RecordParts<'_>| {
                     let is_it = *record.topic == *topic.as_bytes() && key.is_in(record.properties);
-                    (is_it && (self.history.is_cut_off(record) || self.is_deleted(topic, offset)) && wanted(record))
-                        .then(|| (offset, record.store_timestamp()))
+                    (is_it && self.is_dropped(record) && wanted(record)).then(|| (offset, record.store_timestamp()))
                 };
                 self.history.cold.before_record(&mut checker, offset)?;
                 let found = checker.with_record(offset, time_if_dropped)?.flatten();

@@ -10,13 +10,7 @@ export async function ls(terminal: Terminal, directory: string, options: { json?
   await using store = await openToRead(terminal, directory)
   const { queues } = await store.stats()
   const files = await filesUnder(directory)
-  if (options.json === true) {
-    const plain = queues.map(({ topic, queueId, minOffset, maxOffset, depth }) => {
-      const [min, max, messages] = [minOffset, maxOffset, depth].map(value => value.toString())
-      return { topic, queueId, minOffset: min, maxOffset: max, depth: messages }
-    })
-    return terminal.print(JSON.stringify({ queues: plain, files }))
-  }
+  if (options.json === true) return terminal.print(JSON.stringify({ queues, files }))
   const queueRows = queues.map(({ topic, queueId, minOffset, maxOffset, depth }) => [
     topic,
     String(queueId),

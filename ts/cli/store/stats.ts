@@ -15,12 +15,7 @@ export async function stats(terminal: Terminal, directory: string, options: { js
     throw new StoreError(`${toError(error).message}. Its format is ${describeFormat(format)}`, { cause: error })
   })
   const found = await store.stats()
-  if (options.json === true) {
-    // Longs as strings, because JSON numbers lose precision.
-    return terminal.print(
-      JSON.stringify({ ...found, format }, (_, value: unknown) => (isLong(value) ? String(value) : value))
-    )
-  }
+  if (options.json === true) return terminal.print(JSON.stringify({ ...found, depth: String(found.depth), format }))
   const { commitLog, consumeQueue, index, archive, topics, queues, depth } = found
   const deepest = queues.reduce<(typeof queues)[number] | undefined>(
     (most, queue) => (most === undefined || queue.depth.gt(most.depth) ? queue : most),
@@ -47,8 +42,4 @@ function describeFormat({ atLeast, release, shownBy }: DirectoryFormat): string 
 
 function files(kind: { files: number; bytes: number }): string {
   return `${counted(kind.files, 'file')}, ${size(kind.bytes)}`
-}
-
-function isLong(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && '__isLong__' in value
 }

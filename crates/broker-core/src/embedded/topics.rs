@@ -7,7 +7,7 @@ use rocketmq_codec::body::{TopicConfig, TopicConfigSerializeWrapper};
 use rocketmq_codec::{excerpt, json};
 use rocketmq_env::Fs;
 use rocketmq_store::config_file::ConfigFile;
-use rocketmq_store::{MessageStore, StoreError, io_at};
+use rocketmq_store::{MessageStore, QueueHandle, StoreError, io_at};
 
 use crate::limits::{MAX_QUEUES_PER_TOPIC, MAX_TOPIC_TABLE_BYTES};
 use crate::meta::topics::json_bytes;
@@ -43,16 +43,16 @@ fn is_internal(topic: &str) -> bool {
         || topic.starts_with(LIGHT_QUEUE_PREFIX)
 }
 
-/// By topic, how many queues clients must read to reach each queue whose min and max offset `count`.
-pub(crate) fn queue_counts(store: &MessageStore, count: impl Fn((i64, i64)) -> bool) -> BTreeMap<String, i32> {
-    let mut counts = BTreeMap::new();
+/// By topic, how many queues clients must read to reach each queue that `counts`.
+pub(crate) fn queue_counts(store: &MessageStore, counts: impl Fn(&QueueHandle) -> bool) -> BTreeMap<String, i32> {
+    let mut needed = BTreeMap::new();
     // They are sorted, so the highest id of a topic comes last.
     for queue in store.queues() {
-        if !is_internal(queue.topic()) && count(store.offsets(&queue)) {
-            counts.insert(queue.topic().to_string(), queue.queue_id().saturating_add(1));
+        if !is_internal(queue.topic()) && counts(&queue) {
+            needed.insert(queue.topic().to_string(), queue.queue_id().saturating_add(1));
         }
     }
-    counts
+    needed
 }
 
 /// Durably adds the topics and queues that the table lacks, as far as a broker can serve them. A broker reports the
@@ -64,10 +64,9 @@ pub(super) fn list(store: &MessageStore, fs: &Arc<dyn Fs>, now_ms: i64) -> Resul
     let topics = &mut table.topic_config_table;
     let mut bytes: usize = topics.values().map(json_bytes).sum();
     let mut is_changed = false;
-    for (name, count) in queue_counts(store, |(_, max)| max > 0) {
-        if check_queue(&name, count - 1).is_err() {
-            continue;
-        }
+    let is_served =
+        |queue: &QueueHandle| store.offsets(queue).1 > 0 && check_queue(queue.topic(), queue.queue_id()).is_ok();
+    for (name, count) in queue_counts(store, is_served) {
         if let Some(topic) = topics.get_mut(&name) {
             is_changed |= widen(topic, count);
             continue;

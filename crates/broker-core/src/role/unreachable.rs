@@ -14,7 +14,10 @@ pub(super) fn report(store: &MessageStore, meta: &Meta) {
     if !meta.is_master() && !config.replication.controller_mode {
         return;
     }
-    let mut topics = queue_counts(store, |(min, max)| min < max);
+    let mut topics = queue_counts(store, |queue| {
+        let (min, max) = store.offsets(queue);
+        min < max
+    });
     topics.retain(|name, count| match meta.topics.select(name) {
         Some(topic) => topic.config().read_queue_nums < *count,
         None => !meta.topics.is_being_deleted(name),

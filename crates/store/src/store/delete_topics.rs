@@ -98,6 +98,7 @@ impl MessageStore {
             self.queues.destroy(topic, queues)?;
             self.history.forget_deleted(topic)?;
         }
+        self.background.checkpoint.touch();
         Ok(topics.len())
     }
 

@@ -40,7 +40,7 @@ impl MessageStore {
             self.background.retry_if_disk_full(|| self.history.cutoffs.save())?;
             self.history.archive.tidy()?;
             let freed_bytes = self.delete_unused_files()?;
-            self.background.checkpoint.touch()?;
+            self.background.checkpoint.touch();
             Ok(Dropped { messages: (offset - start).max(0), freed_bytes })
         })
     }

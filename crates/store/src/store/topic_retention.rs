@@ -93,7 +93,7 @@ impl MessageStore {
             history.raise_cutoff(topic, position)?;
             // Retention repeats and reports a failure. On a full disk this makes room for the cutoffs.
             let _ = history.archive.tidy();
-            history.cutoffs.save()
+            history.cutoffs.save().inspect(|()| self.background.checkpoint.touch())
         })
     }
 

@@ -441,7 +441,11 @@ fn a_store_opened_to_be_read_keeps_everything() {
     let retention = RetentionConfig { max_log_bytes: Some(1), ..RetentionConfig::default() };
     let config = StoreConfig { retention, message_index_enable: false, ..small("/store") };
     let store = MessageStore::open_read_only(config, world.fs.process(), world.clock.clone()).unwrap();
-    world.pass(120);
+    for _ in 0..120 {
+        world.clock.advance(Duration::from_secs(1));
+        // It has neither an indexer nor a flusher.
+        settle_threads(&world.clock, STORE_THREADS - 2);
+    }
     check_rest(&store, 18);
     assert!(matches!(store.delete_topics(&["Topic"]), Err(StoreError::ReadOnly)));
     assert!(matches!(store.clean_expired_queues(|_| false), Err(StoreError::ReadOnly)));
