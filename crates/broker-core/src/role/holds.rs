@@ -28,6 +28,10 @@ pub(super) struct Unfinished {
 
 /// Lets the store ask the broker. It has to precede the first round of expiry.
 pub(super) fn connect(core: &Arc<Core>) {
+    if expiry::decides_itself(core) {
+        // The time until the first look counts too, however late that comes.
+        *core.stats.holds.looked_at.lock() = Some(core.clock.uptime());
+    }
     let weak = Arc::downgrade(core);
     core.store.set_holds(move || weak.upgrade().map(|core| current(&core)).unwrap_or_default());
 }

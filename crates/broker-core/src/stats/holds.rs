@@ -53,7 +53,7 @@ pub(crate) struct HoldReport {
 #[derive(Debug, Default)]
 pub(crate) struct HoldReports {
     pub(crate) latest: ArcSwapOption<HoldReport>,
-    /// The uptime of this master's last look at its groups. Locked while a report is made.
+    /// The uptime of this master's last look at its groups, or of its start. Locked while a report is made.
     pub(crate) looked_at: Mutex<Option<Duration>>,
 }
 
