@@ -119,7 +119,7 @@ export declare class NativeMessageStore {
   /** The same for the newest messages with a key or unique key that were stored between two times. */
   bindQuery(): (slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, request: Buffer, tags?: readonly string[]) => number
   /**
-   * Reads records of the commit log from a position on, in the same way, except those that were purged. The summary
+   * Reads records of the commit log from a position on, in the same way, except those that were dropped. The summary
    * has only the next position.
    */
   readLog(slab: Buffer, at: number, nextSlab: (end: number, bytes: number) => Buffer, low: number, high: number, maxCount: number, maxBytes: number): number

@@ -101,9 +101,10 @@ describe('a put', () => {
   })
 })
 
+const batch = (name: string) => [1, 2].map(i => ({ topic: 'T', queueId: 3, body: `${name}${i}` }))
+
 describe('a put with an expected offset', () => {
   it('lets one of two racing writers win, and tells the other where the queue ends', async () => {
-    const batch = (name: string) => [1, 2].map(i => ({ topic: 'T', queueId: 3, body: `${name}${i}` }))
     const [first, second] = await Promise.allSettled(['a', 'b'].map(n => store.put(batch(n), { expectedOffset: 0 })))
     assert.equal(first!.status, 'fulfilled')
     assert.ok(second!.status === 'rejected' && second!.reason instanceof OffsetConflictError)
@@ -240,10 +241,14 @@ describe('truncate()', () => {
     let inFlight = 0
     let mostInFlight = 0
     const { truncate } = NativeMessageStore.prototype
-    t.mock.method(NativeMessageStore.prototype, 'truncate', function (this: NativeMessageStore, ...given) {
-      mostInFlight = Math.max(mostInFlight, ++inFlight)
-      return truncate.apply(this, given).finally(() => inFlight--)
-    })
+    t.mock.method(
+      NativeMessageStore.prototype,
+      'truncate',
+      function (this: NativeMessageStore, ...given: Parameters<typeof truncate>) {
+        mostInFlight = Math.max(mostInFlight, ++inFlight)
+        return truncate.apply(this, given).finally(() => inFlight--)
+      }
+    )
     const truncations = queueIds.map(queueId => store.truncate('T', queueId, 1))
     await reopen()
     await Promise.all(truncations)

@@ -28,7 +28,7 @@ async function write(options: object = {}): Promise<void> {
 }
 
 /** The events that a broker serves, and its settings. */
-async function serve(config: object = {}) {
+async function serve(config: Record<string, number> = {}) {
   await using server = await startServer({ dataDir: directory.path, config })
   await using admin = await startAdmin(server)
   const settings = await admin.brokers.config(server.brokerAddress)
@@ -102,7 +102,7 @@ describe('a broker on the directory of a store', () => {
     table.topicConfigTable.Events.readQueueNums = 4
     writeFileSync(file, JSON.stringify(table))
     const events: string[] = []
-    await using _server = await startServer({ dataDir: directory.path, onEvent: line => void events.push(line) })
+    await using _ = await startServer({ dataDir: directory.path, onEvent: line => void events.push(line) })
     await until('the broker reports them', () => events.some(line => /no client can read.*Events needs 12/.test(line)))
   })
 })

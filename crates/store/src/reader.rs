@@ -19,7 +19,7 @@ use crate::store::{Growth, WrittenLog};
 use crate::{FileSizes, MessageStore, StoreConfig, StoreError};
 
 /// A view keeps the queue entries and keys of the records that it has taken over in memory. So it is replaced once the
-/// writer has those of this much more log on disk.
+/// writer's own queues on disk cover this much more of the log.
 const RENEWED_AFTER_BYTES: i64 = 256 * 1024 * 1024;
 
 /// How often a view is opened if the writer deletes or creates files meanwhile.

@@ -80,7 +80,7 @@ impl EmbeddedStore {
     /// Lists the last queues, and closes the store. No put may be in flight. Call it only once.
     ///
     /// # Errors
-    /// Those of [`MessageStore::close`], and [`StoreError::Io`] if the topics cannot be listed for another reason than
+    /// As [`MessageStore::close`], and [`StoreError::Io`] if the topics cannot be listed for another reason than
     /// a full disk. The store is closed then too.
     pub fn close(&self) -> Result<(), StoreError> {
         self.lister.stop();
@@ -140,7 +140,7 @@ impl Inheritance {
         Ok(Self { unrecorded: Some(found) })
     }
 
-    /// Writes what a store that was not closed, or one of 0.9.0, has left unwritten. The tables are loaded after that.
+    /// Writes the topics and settings that a store has left unwritten. The tables are loaded after that.
     pub(crate) fn complete(self, store: &MessageStore, fs: &Arc<dyn Fs>, now_ms: i64) -> Result<(), StoreError> {
         if let Some(found) = &self.unrecorded {
             begin_listing(store)?;

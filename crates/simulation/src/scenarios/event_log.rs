@@ -50,11 +50,13 @@ pub(super) fn run() {
         let is_last = life == LIVES;
         let is_stopping = Arc::new(AtomicBool::new(false));
         let fs = disk.mount();
-        let (of_writer, stops) = (Arc::clone(&model), Arc::clone(&is_stopping));
+        let of_writer = Arc::clone(&model);
+        let stops = Arc::clone(&is_stopping);
         let writer = kernel::spawn(HOST, "writer", move || write(fs, &of_writer, life, &stops));
         // Otherwise there may be no directory to read.
         kernel::sleep(random::millis(if life == 0 { 500..501 } else { 0..60 }));
-        let (fs, of_reader) = (disk.files.process_with(|_, _| kernel::preempt()), Arc::clone(&model));
+        let fs = disk.files.process_with(|_, _| kernel::preempt());
+        let of_reader = Arc::clone(&model);
         let reader = kernel::spawn(HOST, "reader", move || follow(fs, &of_reader, life));
         kernel::sleep(random::millis(10..900));
         if is_last || random::one_in(5) {
