@@ -206,20 +206,32 @@ fn a_wait_keeps_its_end_its_attempts_and_its_failure_through_a_restart_or_a_kill
 }
 
 #[test]
-fn acks_within_a_batch_survive_a_kill_and_those_of_one_read_share_a_record() {
-    let mut scene = Scene::tenants(&[], &["a0", "a1", "a2", "b0", "b1"]);
-    let running = scene.peer.take(&[]);
+fn the_acks_of_one_read_share_a_record() {
     let records = |peer: &mut Peer| -> i64 {
         let place = [("topic", "rmq_sys_LITE_LOG"), ("queueId", "0")];
         peer.call(GET_MAX_OFFSET, &place, &[]).field("offset").parse().unwrap()
     };
-    // This also records the pop, which the upkeep would otherwise do at a moment of its own.
+    // A round of the upkeep between the two acks records the first one alone, so that attempt shows nothing.
+    until("two acks add one record", || {
+        let mut scene = Scene::tenants(&[], &["a0", "a1", "a2", "b0", "b1"]);
+        let running = scene.peer.take(&[]);
+        scene.peer.finish(&running[0]);
+        let before = records(&mut scene.peer);
+        let acks = [1, 3].map(|index| scene.peer.frame(ACK_MESSAGE, &running[index].fields(), &[]));
+        scene.peer.write(&acks.concat());
+        acks.iter().for_each(|_| assert_eq!(scene.peer.receive().code, SUCCESS));
+        records(&mut scene.peer) == before + 1
+    });
+}
+
+#[test]
+fn acks_within_a_batch_survive_a_kill() {
+    let mut scene = Scene::tenants(&[], &["a0", "a1", "a2", "b0", "b1"]);
+    let running = scene.peer.take(&[]);
     scene.peer.finish(&running[0]);
-    let before = records(&mut scene.peer);
     let acks = [1, 3].map(|index| scene.peer.frame(ACK_MESSAGE, &running[index].fields(), &[]));
     scene.peer.write(&acks.concat());
     acks.iter().for_each(|_| assert_eq!(scene.peer.receive().code, SUCCESS));
-    assert_eq!(records(&mut scene.peer), before + 1);
 
     let mut scene = scene.kill("");
     scene.send_lite("a", &["a3"]);
