@@ -62,7 +62,9 @@ describe('a member', { concurrency: true }, () => {
     await using server = await startServer()
     await using producer = await startProducer(server)
     await topicWith(producer, TOPIC, 4, [])
-    const twin = () => startOrderly(server, 'twin', () => undefined, { heartbeatBrokerInterval: 200 })
+    // Both take the same queues, and rightly report that if they live long enough to notice.
+    const onError = allow(/another member reads this queue too/)
+    const twin = () => startOrderly(server, 'twin', () => undefined, { heartbeatBrokerInterval: 200, onError })
     await using first = await twin()
     await using second = await twin()
     assert.equal(first.clientId, second.clientId)
