@@ -8,23 +8,37 @@ import type { MessageExt } from '../message/message-ext.js'
 import type { SendResult } from './send/model/result.js'
 import type { ResultListener } from './send/model/plan.js'
 
-const running = new AsyncLocalStorage<readonly MessageExt[]>()
+/** The messages of a call. They are searched for ids only once a send needs that. */
+class RunningJobs {
+  readonly #messages: readonly MessageExt[]
+  #byId: Map<string | undefined, MessageExt[]> | undefined
 
-/** Calls whose messages have no deduplication id get no context, which would cost more than the check. */
+  constructor(messages: readonly MessageExt[]) {
+    this.#messages = messages
+  }
+
+  withId(id: string): readonly MessageExt[] {
+    this.#byId ??= Map.groupBy(this.#messages, message => message.deduplicationId)
+    return this.#byId.get(id) ?? []
+  }
+}
+
+const running = new AsyncLocalStorage<RunningJobs>()
+
+/** A context costs more than looking for the deduplication id of one message, but less than doing so for a batch. */
 export function withRunningJobs<Context, Result>(
   listener: (messages: readonly MessageExt[], context: Context) => Result
 ): (messages: readonly MessageExt[], context: Context) => Result {
   return (messages, context) =>
-    messages.some(hasId) ? running.run(messages, listener, messages, context) : listener(messages, context)
+    messages.length > 1 || messages[0]?.deduplicationId !== undefined
+      ? running.run(new RunningJobs(messages), listener, messages, context)
+      : listener(messages, context)
 }
 
 /** The messages that the caller is handling with one of these deduplication ids. */
 export function runningJobsWith(ids: readonly string[]): MessageExt[] {
-  return running.getStore()?.filter(job => hasId(job) && ids.includes(job.deduplicationId!)) ?? []
-}
-
-function hasId(message: MessageExt): boolean {
-  return message.deduplicationId !== undefined
+  const jobs = running.getStore()
+  return jobs === undefined ? [] : ids.flatMap(id => jobs.withId(id))
 }
 
 /** @param jobs see `runningJobsWith` @throws InvalidArgumentError */

@@ -36,3 +36,18 @@ for (const consumeMode of ['PULL', 'POP'] as const) {
     await checked.promise
   })
 }
+
+it('fails to send the id of any message of its batch', async () => {
+  await using t = await setUp(['Jobs'])
+  await t.producer.sendBatch([{ topic: 'Jobs', body: 'without an id' }, JOB])
+  const checked = Promise.withResolvers<void>()
+  await using worker = new PushConsumer({
+    namesrvAddr: t.server.nameServerAddress,
+    consumerGroup: 'g',
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
+  })
+  const handle = () => assert.rejects(t.producer.send(JOB), OWN_ID).then(checked.resolve, checked.reject)
+  worker.subscribeBatches('Jobs', '*', handle, { maxMessages: 2, maxWaitMs: 60_000 })
+  await worker.start()
+  await checked.promise
+})
