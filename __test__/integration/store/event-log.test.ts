@@ -229,7 +229,8 @@ describe('truncate()', () => {
     const names = readdirSync(join(directory.path, 'commitlog')).filter(name => /^\d+$/.test(name))
     assert.equal(Math.min(...names.map(Number)), freedBytes)
     const { maxOffset } = (await store.stats()).commitLog
-    assert.ok(freedBytes > 0 && maxOffset.sub(freedBytes).lte(SMALL_STORE_FILES.commitLogFileBytes))
+    assert.ok(freedBytes > 5 * SMALL_STORE_FILES.commitLogFileBytes)
+    assert.ok(maxOffset.sub(freedBytes).lte(SMALL_STORE_FILES.commitLogFileBytes))
     await reopen()
     assert.equal(store.append({ topic: 'T', body: 'x' }).queueOffset.toNumber(), 1_000)
     assert.equal(store.append({ topic: 'Other', body: 'x' }).queueOffset.toNumber(), 1)
