@@ -217,7 +217,7 @@ impl NativeMessageStore {
     /// Where the commit log ended when a broker last deleted a topic; null if none has.
     #[napi(catch_unwind)]
     pub fn deleted_at(&self, topic: String) -> Option<i64> {
-        self.opened.store().deletions().remove(&topic)
+        self.opened.store().deleted_at(&topic)
     }
 
     /// All queues, by topic and number.

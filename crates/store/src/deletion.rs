@@ -59,6 +59,11 @@ impl DeletedTopics {
         self.content.lock().covers(topic, physical_offset)
     }
 
+    /// Where the log ended when `topic` was last deleted.
+    pub(crate) fn position_of(&self, topic: &str) -> Option<i64> {
+        self.content.lock().topic_table.get(topic).copied()
+    }
+
     /// The deletions so far.
     pub(crate) fn all(&self) -> DeletedTopicsFile {
         self.content.lock().clone()

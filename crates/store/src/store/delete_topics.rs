@@ -30,6 +30,11 @@ impl MessageStore {
         self.queues.of_topic(topic).iter().any(|queue| queue.max_physical_offset() > position)
     }
 
+    /// The end of the commit log at the last deletion of `topic`.
+    pub fn deleted_at(&self, topic: &str) -> Option<i64> {
+        self.deleted_topics.position_of(topic)
+    }
+
     /// Each deleted topic with the end of the commit log at its deletion.
     pub fn deletions(&self) -> BTreeMap<String, i64> {
         self.deleted_topics.all().topic_table
