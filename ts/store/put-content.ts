@@ -148,7 +148,8 @@ function checkNeedsNoBroker(message: Message, given: object): void {
   const name = jobField ?? fieldForBroker(message, given)
   if (name === undefined) return
   const advice = name === 'deduplicationId' ? 'use the option expectedOffset' : 'send the message to a broker'
-  const why = jobField === undefined ? `only a broker acts on it: leave it out, or ${advice}` : 'no message has it'
+  const why =
+    jobField === undefined ? `only a broker acts on it: leave it out, or ${advice}` : 'no message has it: leave it out'
   throw new InvalidArgumentError(`a store cannot honor the field ${name}, because ${why}`)
 }
 
