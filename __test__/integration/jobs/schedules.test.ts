@@ -13,10 +13,12 @@ import {
   startCluster,
   startServer
 } from '../../../ts/index.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { ask, startConsole, tokenOf } from '../../support/checks/console.js'
 import { cli } from '../../support/cli.js'
 import { TestConsumer, startAdmin } from '../../support/clients/clients.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
 import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
@@ -282,6 +284,27 @@ describe('a schedule', () => {
     await schedules.delete('tick')
     assert.equal((await schedules.set('tick', changed)).brokerName, 'broker-b')
     assert.equal((await admin.topics.route('Orders')).brokerDatas.length, 1)
+  })
+
+  it('is set again while the route of its topic lists only other brokers', async () => {
+    await using setup = await setUp({ config: { brokerName: 'broker-a' } })
+    const { admin, schedules, server, clock } = setup
+    await schedules.set('tick', periodic)
+    await using _ = await startServer({
+      clock,
+      port: await freePort(),
+      nameServers: [server.nameServerAddress],
+      config: { brokerName: 'broker-b' }
+    })
+    const nameServerPort = Number(server.nameServerAddress.split(':')[1])
+    await rawCommand(nameServerPort, RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic: 'Jobs' })
+    await admin.topics.create('Jobs', {}, { brokers: ['broker-b'] })
+    assert.equal((await schedules.set('tick', periodic)).brokerName, 'broker-a')
+    const { brokerDatas } = await admin.topics.route('Jobs')
+    assert.deepEqual(
+      brokerDatas.map(({ brokerName }) => brokerName),
+      ['broker-b']
+    )
   })
 
   it('fires on one of several replica groups', async () => {

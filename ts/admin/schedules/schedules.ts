@@ -8,6 +8,7 @@ import { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
+import { hasTopic } from '../topics/broker-topics.js'
 import type { Schedule, ScheduleInfo, ScheduleSettings, TopicScheduleSettings } from './schedule-settings.js'
 import { decodeInfo, decodeMessage, encodeSettings } from './schedule-settings.js'
 
@@ -90,7 +91,8 @@ export class ScheduleAdmin {
     // start.
     const before = existing && decodeMessage(existing.body)
     const isSameLiteTopic = before?.topic === topic && before.liteTopic === liteTopic
-    const having = route && brokersHaving(topic, isSameLiteTopic ? undefined : liteTopic, route)
+    const newLiteTopic = isSameLiteTopic ? undefined : liteTopic
+    const having = route && brokersHaving(topic, newLiteTopic, route)
     const destination = liteTopic === undefined ? `topic ${topic}` : `lite topic ${liteTopic} of ${topic}`
     let firesOn = existing?.info.brokerName
     if (firesOn === undefined) {
@@ -100,8 +102,13 @@ export class ScheduleAdmin {
     }
     const owner = brokers.find(({ brokerName }) => brokerName === firesOn)
     if (owner === undefined) throw new RouteError(`schedule ${name} cannot be set: ${brokerIsDown(firesOn)}`)
+    // A new topic enters its route broker by broker, also when a caller that races with this one has just created it.
+    const isRouteBehind = async (): Promise<boolean> =>
+      newLiteTopic === undefined &&
+      !route?.brokerDatas.some(({ brokerName }) => brokerName === owner.brokerName) &&
+      (await hasTopic(this.#requests, topic, owner.address, options))
     // The broker would create the topic, and the added queues would move its ordering keys.
-    if (having !== undefined && !having.includes(firesOn)) {
+    if (having !== undefined && !having.includes(firesOn) && !(await isRouteBehind())) {
       throw new NotSupportedError(
         `schedule ${name} fires on broker ${firesOn}, but ${destination} is only on ${having.join(', ')}; delete the schedule and set it again`
       )

@@ -1,25 +1,25 @@
 import type Long from 'long'
 import { checkQueue } from '../../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic, isSystemTopic } from '../../client/validators.js'
-import { BrokerError, InvalidArgumentError, NotSupportedError, hasCause } from '../../errors.js'
+import { InvalidArgumentError, NotSupportedError, hasCause } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../../message/message-queue.js'
-import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { RequestCode } from '../../remoting/request-code.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { NameServerAdmin } from '../servers/name-servers.js'
-import { readPages } from '../requests/pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from '../requests/requests.js'
-import { hasResponseCode, isChosen, orIfUnsupported } from '../requests/requests.js'
+import { isChosen } from '../requests/requests.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
+import { hasTopic, readConfig, readConfigs } from './broker-topics.js'
 import { type QueueChangeOptions, checkKeysMayMove, readGroupsOf } from './key-order.js'
 import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js'
 import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import { copyableAttributes, withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
+import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, wantedConfig } from './topic-settings.js'
 import { reportUnreached } from './unreached-name-servers.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../../message/topics.js'
 
@@ -130,14 +130,13 @@ export class TopicAdmin {
   async config(topic: string, broker: string, options: AdminCallOptions = {}): Promise<TopicConfig> {
     checkTopic(topic)
     const { address } = await this.#requests.broker(broker, options)
-    return this.#config(topic, address, options)
+    return readConfig(this.#requests, topic, address, options)
   }
 
   /** The settings of all topics on a broker. They are fetched in pages of 2,000. */
   async *configs(broker: string, options: AdminCallOptions = {}): AsyncGenerator<TopicConfig, void, void> {
     const { address } = await this.#requests.broker(broker, options)
-    const pages = { code: RequestCode.GET_ALL_TOPIC_CONFIG, table: 'topicConfigTable', names: TOPIC_PAGE }
-    for await (const config of readPages(this.#requests, address, pages, options)) yield topicConfig(config)
+    yield* readConfigs(this.#requests, address, options)
   }
 
   /**
@@ -152,7 +151,7 @@ export class TopicAdmin {
     const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, { ...own, attributes: copyableAttributes(own) })
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
-    const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))
+    const having = await Promise.all(brokers.map(({ address }) => hasTopic(this.#requests, topic, address, where)))
     const taken = brokers.find((_broker, at) => having[at])
     if (taken !== undefined) {
       throw new InvalidArgumentError(
@@ -181,7 +180,7 @@ export class TopicAdmin {
   async update(topic: string, settings: TopicSettings, where: QueueChangeOptions = {}): Promise<void> {
     checkTopic(topic)
     const brokers = await this.#toUpdate(topic, settings, where)
-    const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
+    const present = await Promise.all(brokers.map(({ address }) => readConfig(this.#requests, topic, address, where)))
     const changes = withoutUnchangedAttributes(settings, present)
     const configs = present.map(config => wantedConfig(config, changes))
     for (const config of configs) checkTopicSettings(config)
@@ -303,23 +302,6 @@ export class TopicAdmin {
     return isChosen(where) ? this.#requests.chosen(where, reach) : this.#requests.mastersOf(topic, where, reach)
   }
 
-  async #config(topic: string, address: string, options: AdminCallOptions): Promise<TopicConfig> {
-    const request = this.#requests.invoke(address, RequestCode.GET_TOPIC_CONFIG, { fields: { topic } }, options)
-    return orIfUnsupported(
-      request.then(({ body }) => topicConfig(ResponseBody.parse('the topic configuration', body))),
-      // 4.x only returns all topics at once.
-      async () => {
-        for await (const config of this.configs(address, options)) if (config.topic === topic) return config
-        throw new BrokerError(
-          ResponseCode.TOPIC_NOT_EXIST,
-          `no topic ${topic}`,
-          address,
-          RequestCode.GET_ALL_TOPIC_CONFIG
-        )
-      }
-    )
-  }
-
   /** Our broker keeps queues that may hold messages, and still reports success. */
   async #checkQueues(
     { brokerName, address }: BrokerAt,
@@ -327,21 +309,11 @@ export class TopicAdmin {
     options: AdminCallOptions
   ): Promise<void> {
     const { topic, readQueueNums, writeQueueNums } = wanted
-    const present = await this.#config(topic, address, options)
+    const present = await readConfig(this.#requests, topic, address, options)
     if (present.writeQueueNums === writeQueueNums && present.readQueueNums === readQueueNums) return
     throw new InvalidArgumentError(
       `broker ${brokerName} keeps the ${Math.max(present.readQueueNums, present.writeQueueNums)} queues of topic ${topic}, as they may hold messages: reduce the write queues first, and the read queues after their messages have expired`
     )
-  }
-
-  async #has(topic: string, { address }: BrokerAt, options: AdminCallOptions): Promise<boolean> {
-    try {
-      await this.#config(topic, address, options)
-      return true
-    } catch (error) {
-      if (hasResponseCode(error, ResponseCode.TOPIC_NOT_EXIST)) return false
-      throw error
-    }
   }
 
   /** `tools/command/topic/UpdateTopicSubCommand.java`. @returns the masters that have confirmed it */
@@ -371,8 +343,8 @@ export class TopicAdmin {
    * time.
    */
   async #stillWanted(master: BrokerAt, config: WantedConfig, options: AdminCallOptions): Promise<WantedConfig> {
-    if (!(await this.#has(config.topic, master, options))) return config
-    const present = await this.#config(config.topic, master.address, options)
+    if (!(await hasTopic(this.#requests, config.topic, master.address, options))) return config
+    const present = await readConfig(this.#requests, config.topic, master.address, options)
     const open = Object.entries(config.attributes ?? {}).filter(([key, value]) => present.attributes[key] !== value)
     return { ...config, attributes: Object.fromEntries(open) }
   }
@@ -420,8 +392,6 @@ export class TopicAdmin {
     await reportUnreached(this.#requests, brokers[0]!, topic, options)
   }
 }
-
-const TOPIC_PAGE = { from: 'topicSeq', most: 'maxTopicNum', total: 'totalTopicNum' }
 
 function isOfUser(topic: string): boolean {
   return !isSystemTopic(topic) && !SYSTEM_PREFIXES.some(prefix => topic.startsWith(prefix))
