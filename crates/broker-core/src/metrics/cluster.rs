@@ -139,7 +139,9 @@ impl ClusterView {
         }
         let count = members.iter().filter(|replica| !replica.draining).count();
         let cause = format!("with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared");
-        let Some(drained) = members.iter().find(|replica| replica.draining) else { return Err(cause) };
+        // A master that has just handed over is outside the set until it has caught up with its successor.
+        let mut replicas = group.in_sync_replicas.iter().chain(&group.not_in_sync_replicas);
+        let Some(drained) = replicas.find(|replica| replica.alive && replica.draining) else { return Err(cause) };
         Err(format!("{cause}, because {} is drained; restart it, or run \"drain --cancel\"", drained.broker_address))
     }
 
@@ -237,5 +239,25 @@ mod tests {
             assert_eq!(outcome.is_ok(), verdict.is_empty(), "{outcome:?}");
             assert!(outcome.err().unwrap_or_default().contains(verdict));
         }
+    }
+
+    #[test]
+    fn a_drained_replica_is_named_while_it_is_outside_the_set() {
+        let replica = |id: i64| ReplicaIdentity {
+            alive: true,
+            broker_address: format!("node-{id}"),
+            broker_id: id,
+            draining: id == 3,
+            ..Default::default()
+        };
+        let group = ReplicasInfo {
+            in_sync_replicas: [1, 2].map(replica).into(),
+            not_in_sync_replicas: vec![replica(3)],
+            master_broker_id: Some(1),
+            ..Default::default()
+        };
+        let view = ClusterView { controllers: Vec::new(), group: Some(group) };
+        let cause = view.check_replicas("node-2", Some(2)).unwrap_err();
+        assert!(cause.contains("because node-3 is drained"), "{cause}");
     }
 }
