@@ -328,9 +328,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   subscribeBatches<Topic extends string | AnyTopic, const Filter extends BatchFilter<Topic>, Own = Value>(
     topic: Topic,
     filter: Filter,
-    handler: (messages: BatchMessage<Topic, Filter, NoInfer<Own>>[], context: BatchContext) => unknown,
-    options?: BatchOptions<BatchMessage<Topic, Filter, NoInfer<Own>>> &
-      Partial<Pick<SchemaHandler<Own, never>, 'schema'>>
+    handler: (messages: BatchMessage<Topic, Filter, Own>[], context: BatchContext) => unknown,
+    options?: BatchOptions<BatchMessage<Topic, Filter, Own>> & Partial<Pick<SchemaHandler<Own, never>, 'schema'>>
   ): void
   subscribeBatches(topic: string | TopicDefinition, filter: Expression, handler: unknown, options?: object): void {
     const { handlers, orderly } = parseBatchHandler(nameOf(topic), handler, options)

@@ -27,4 +27,5 @@ export type BatchMessage<Topic, Filter, Value> = Topic extends AnyTopic
       Topic,
       Filter extends readonly (infer Tag extends string)[] ? Tag : Filter extends TagOf<Topic> ? Filter : TagOf<Topic>
     >
-  : Received<Value>
+  : // The index keeps the compiler from inferring the value from a handler. `NoInfer` would need TypeScript 5.4.
+    Received<[Value][Value extends unknown ? 0 : never]>
