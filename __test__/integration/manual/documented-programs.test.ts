@@ -39,7 +39,7 @@ const programs = blocks.filter(({ file }) => file === undefined)
 const TSCONFIG = {
   compilerOptions: {
     target: 'ES2022',
-    lib: ['ES2022', 'ESNext.Disposable'],
+    lib: ['ES2026', 'ESNext.Disposable'],
     module: 'NodeNext',
     types: ['node'],
     strict: true,
