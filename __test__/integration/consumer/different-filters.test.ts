@@ -293,6 +293,8 @@ describe('an orderly queue', { concurrency: true }, () => {
     await older.gets('a2')
     await group.send('b2', 'a3')
     await older.gets('a3')
+    // No response waits for the route of the topic that the first letter has created.
+    await group.firstDeadLetter()
     assert.deepEqual(
       (await group.deadLetters()).map(({ body }) => `${body}`),
       ['b1', 'b2']
