@@ -49,6 +49,13 @@ async function setUp(options: ServerOptions = {}, clock = new VirtualClock(START
     admin,
     clock,
     schedules: admin.schedules,
+    startSecondBroker: async () =>
+      startServer({
+        clock,
+        port: await freePort(),
+        nameServers: [server.nameServerAddress],
+        config: { brokerName: 'broker-b' }
+      }),
     /** Waits until `tick` has fired for this period after the start. It returns the period and `missed` of each message. */
     async firedUpTo(period: number): Promise<number[][]> {
       const hasFired = async () => (await admin.schedules.get('tick'))?.lastDueAt === START + period * PERIOD
@@ -241,13 +248,8 @@ describe('a schedule', () => {
   it('fires on one of several brokers, and is not created again while that is down', async () => {
     const clock = new VirtualClock(START)
     await using setup = await setUp({ config: { brokerName: 'broker-a' } }, clock)
-    const { admin, schedules, server } = setup
-    await using second = await startServer({
-      clock,
-      port: await freePort(),
-      nameServers: [server.nameServerAddress],
-      config: { brokerName: 'broker-b' }
-    })
+    const { admin, schedules } = setup
+    await using second = await setup.startSecondBroker()
     await admin.topics.create('Jobs', {}, { brokers: ['broker-b'] })
     await Promise.all([1, 2, 3].map(() => schedules.set('tick', periodic)))
     await admin.topics.create('Jobs', {}, { brokers: ['broker-a'] })
@@ -266,14 +268,9 @@ describe('a schedule', () => {
 
   it('refuses a change to a topic that only other brokers have', async () => {
     await using setup = await setUp({ config: { brokerName: 'broker-a' } })
-    const { admin, schedules, server, clock } = setup
+    const { admin, schedules } = setup
     await schedules.set('tick', periodic)
-    await using _ = await startServer({
-      clock,
-      port: await freePort(),
-      nameServers: [server.nameServerAddress],
-      config: { brokerName: 'broker-b' }
-    })
+    await using _ = await setup.startSecondBroker()
     await admin.topics.create('Orders', {}, { brokers: ['broker-b'] })
     const changed = { ...periodic, message: { ...message, topic: 'Orders' } }
     await assert.rejects(
@@ -288,14 +285,9 @@ describe('a schedule', () => {
 
   it('is set again while the route of its topic lists only other brokers', async () => {
     await using setup = await setUp({ config: { brokerName: 'broker-a' } })
-    const { admin, schedules, server, clock } = setup
+    const { admin, schedules, server } = setup
     await schedules.set('tick', periodic)
-    await using _ = await startServer({
-      clock,
-      port: await freePort(),
-      nameServers: [server.nameServerAddress],
-      config: { brokerName: 'broker-b' }
-    })
+    await using _ = await setup.startSecondBroker()
     const nameServerPort = Number(server.nameServerAddress.split(':')[1])
     await rawCommand(nameServerPort, RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic: 'Jobs' })
     await admin.topics.create('Jobs', {}, { brokers: ['broker-b'] })
