@@ -5,20 +5,24 @@ import { cursorOf, cursorText } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
-import type { LiteTopicList, MessageRow, TailStep } from './types.js'
+import type { LiteTopicRow, MessageRow, Page, TailStep } from './types.js'
 
-/** A page of a parent's lite topics. It continues `after` a name, or with `byLag` `from` a rank. */
-export async function listLiteTopics(admin: Admin, query: Query, options: AdminCallOptions): Promise<LiteTopicList> {
+/** A page of a parent's lite topics. Its `cursor` is a name, or with `byLag` a rank. */
+export async function listLiteTopics(
+  admin: Admin,
+  query: Query,
+  options: AdminCallOptions
+): Promise<Page<LiteTopicRow>> {
   const [topic, prefix] = [query.text('topic'), query.optional('search')]
   if (!query.flag('byLag')) {
-    const request = { ...options, prefix, after: query.optional('after'), max: PAGE_ROWS }
+    const request = { ...options, prefix, after: query.optional('cursor'), max: PAGE_ROWS }
     const { total, liteTopics, next } = await admin.liteTopics.list(topic, request)
-    return { total, rows: liteTopics, ...(next !== undefined && { next: { after: next } }) }
+    return { total, rows: liteTopics, ...(next !== undefined && { next }) }
   }
-  const from = query.whole('from', 0)
+  const from = query.whole('cursor', 0)
   const max = Math.min(from + PAGE_ROWS, MAX_LISTED)
   const { total, liteTopics } = await admin.liteTopics.list(topic, { ...options, prefix, byLag: true, max })
-  return { total, rows: liteTopics.slice(from), ...(max < Math.min(total, MAX_LISTED) && { next: { from: max } }) }
+  return { total, rows: liteTopics.slice(from), ...(max < Math.min(total, MAX_LISTED) && { next: String(max) }) }
 }
 
 /** The messages of a lite topic since `cursor`, newest first, and at most a page. Without a cursor, its last page. */

@@ -116,7 +116,7 @@ function mergeNewest(parts: readonly Part[]): { rows: MessageRow[]; taken: Reado
 }
 
 /** The cursor of the next page, if there is one. @param taken how many rows of each part this page has */
-function olderThan(parts: readonly Part[], taken: ReadonlyMap<Part, number>): { older?: string } {
+function olderThan(parts: readonly Part[], taken: ReadonlyMap<Part, number>): { next?: string } {
   const older = parts.map(part => {
     const count = taken.get(part) ?? 0
     return [
@@ -124,7 +124,7 @@ function olderThan(parts: readonly Part[], taken: ReadonlyMap<Part, number>): { 
       count === part.rows.length ? part.from : (part.rows[count - 1]?.queueOffset ?? part.offset)
     ] as const
   })
-  return parts.every(({ min }, at) => older[at]![1] <= min) ? {} : { older: cursorText(older) }
+  return parts.every(({ min }, at) => older[at]![1] <= min) ? {} : { next: cursorText(older) }
 }
 
 /** The details of one message. */

@@ -9,11 +9,18 @@ import type { GroupLimitState } from '../client/group-limits.js'
 import type { Finding } from '../doctor/finding.js'
 import type { MessageFailure } from '../message/failure.js'
 
-/** A part of a long list. */
-export interface Page<Row> {
-  /** The number of rows that match the search, on all pages. */
-  readonly total: number
+/** A part of a long list. The request for another part has the `cursor` that is `next`, or else the number `from`. */
+export interface ListPage<Row> {
   readonly rows: readonly Row[]
+  /** The number of rows that match the search, on all pages, if it is known. */
+  readonly total?: number
+  /** The `cursor` of the next page. Absent on the last one, and in a list whose rows are numbered. */
+  readonly next?: string
+}
+
+/** A part of a list whose length is known. */
+export interface Page<Row> extends ListPage<Row> {
+  readonly total: number
 }
 
 /** Stands in for data that could not be read. */
@@ -131,12 +138,6 @@ export interface LiteTopicRow {
   readonly lastTimestamp: number
   /** By group. */
   readonly lag: Readonly<Record<string, number>>
-}
-
-/** A page of the lite topics of a parent. */
-export interface LiteTopicList extends Page<LiteTopicRow> {
-  /** The parameters of the next page. */
-  readonly next?: { readonly after: string } | { readonly from: number }
 }
 
 /** A queue, as its broker has it. */
@@ -300,11 +301,7 @@ export interface MessageRow extends MessagePosition {
 }
 
 /** Messages, the newest first. */
-export interface MessagePage {
-  readonly rows: readonly MessageRow[]
-  /** The `cursor` of the next older page; undefined on the last one. */
-  readonly older?: string
-}
+export type MessagePage = ListPage<MessageRow>
 
 /** One poll of the live tail. */
 export interface TailStep {

@@ -1,33 +1,31 @@
 /** The page of the console in a browser. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { type Browser, type Page, chromium } from 'playwright-core'
+import type { Page } from 'playwright-core'
 import type { Console } from '../../../ts/console/console.js'
 import type { Overview } from '../../../ts/console/types.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
 import { LISTENER_FAILURE, allow } from '../../support/background-errors.js'
-import { ask, startConsole } from '../../support/checks/console.js'
+import { ask } from '../../support/checks/console.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { ConsolePage, NEEDS_BROWSER } from '../../support/console-page.js'
 import { until } from '../../support/until.js'
-import { findChromium } from '../helpers/browser.js'
 
-const executablePath = findChromium()
 const TOPIC = `PageOrders-${'long'.repeat(25)}`
 const GROUP = `PageGroup-${'long'.repeat(25)}`
 /** What would show itself if it became HTML. */
 const TRAP = '<img src="/trap" onerror="document.title=1"><script>document.title=1</script>'
 
-describe('the page of the console', { skip: executablePath === undefined && 'there is no Chromium here' }, () => {
+describe('the page of the console', NEEDS_BROWSER, () => {
   let server: Server
   let producer: Producer
   let consumer: TestConsumer
   let served: Console
-  let browser: Browser
+  let tab: ConsolePage
   let page: Page
   let admin: Admin
   let trapId: string
   let isRefused = true
-  const complaints: string[] = []
   const asked = new Set<string>()
 
   before(async () => {
@@ -56,17 +54,14 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     await until('all have failed', async () => (await admin.messages.countDeadLetters(GROUP)) === 3)
-    served = await startConsole(server.nameServerAddress, true)
-    browser = await chromium.launch({ executablePath: executablePath!, args: ['--no-sandbox'] })
-    page = await browser.newPage()
-    page.on('console', message => complaints.push(message.text()))
-    page.on('pageerror', error => complaints.push(error.message))
+    tab = await ConsolePage.start(server.nameServerAddress)
+    served = tab.served
+    page = tab.page
     page.on('request', request => asked.add(new URL(request.url()).origin))
   })
 
   after(async () => {
-    await browser?.close()
-    await served?.close()
+    await tab?.[Symbol.asyncDispose]()
     await consumer?.[Symbol.asyncDispose]()
     await admin?.shutdown()
     await producer?.shutdown()
@@ -253,7 +248,7 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     for (const [label, text] of Object.entries(fields)) await page.getByLabel(new RegExp(`^${label}`)).fill(text)
     await page.getByRole('button', { name: 'Save' }).click()
     await page.getByText('schedule nightly exists already').waitFor()
-    assert.match(complaints.splice(0).join(), /status of 400/)
+    assert.match(tab.complaints.splice(0).join(), /status of 400/)
     await page.goBack()
     await page.getByRole('link', { name: 'nightly' }).click()
     await page.getByLabel('Time zone').fill('Asia/Tokyo')
@@ -282,7 +277,7 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
 
   it('asks no other server, and breaks no rule of its policy', async () => {
     assert.deepEqual([...asked], [served.url])
-    assert.deepEqual(complaints, [])
+    assert.deepEqual(tab.complaints, [])
     assert.equal(await page.title(), 'RocketMQ console')
   })
 })

@@ -45,7 +45,7 @@ describe('the console', () => {
     const first = await until('the first page is full', () =>
       pageAt('').then(found => found.rows.length === 50 && found)
     )
-    const second = await pageAt(first.older!)
+    const second = await pageAt(first.next!)
     assert.deepEqual([...first.rows, ...second.rows].map(({ preview }) => preview).toSorted(), numbered('wide', 60))
     const { brokerName, queueId } = first.rows[0]!
     const withoutNewest = await pageAt(JSON.stringify([[`${brokerName}:${queueId}`, 0]]))

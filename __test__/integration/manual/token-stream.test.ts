@@ -7,7 +7,7 @@ import { startServer } from '../../../ts/index.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { findChromium } from '../helpers/browser.js'
+import { findChromium } from '../../support/browser.js'
 
 const executablePath = findChromium()
 const skip = executablePath === undefined && 'there is no Chromium here'

@@ -91,12 +91,12 @@ export function describeConsole(name: string, nameServer: () => string): void {
       const found: MessageRow[] = []
       let cursor: string | undefined = ''
       while (cursor !== undefined) {
-        const { rows, older }: MessagePage = await get(
+        const { rows, next }: MessagePage = await get(
           `/api/messages?topic=${ORDERS}&cursor=${encodeURIComponent(cursor)}`
         )
         assert.ok(rows.length <= 50)
         found.push(...rows)
-        cursor = older
+        cursor = next
       }
       assert.deepEqual(found.map(({ preview }) => preview).toSorted(), numbered('order', 120))
       const times = found.map(({ storeTimestamp }) => storeTimestamp)

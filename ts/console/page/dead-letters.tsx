@@ -3,13 +3,12 @@ import { useState } from 'preact/hooks'
 import type { FailureReason } from '../../admin/dead-letters/failure-reasons.js'
 import type { DeadLetterDetails, DeadLetterRow, Page } from '../types.js'
 import { ago, count } from './format.js'
-import { MessageTable, shortError } from './message-table.js'
+import { List, Search, useList } from './list.js'
+import { MessageList, shortError } from './message-table.js'
 import type { Column } from './parts.js'
-import { Alert, Facts, Pages, Rest, Search, Stack, Table } from './parts.js'
+import { Alert, Facts, Rest, Stack, Table } from './parts.js'
 import { href } from './route.js'
 import { Replay } from './replay.js'
-import { address } from './server.js'
-import { useApi } from './use-api.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 
 const COLUMNS: readonly Column<DeadLetterRow>[] = [
@@ -44,22 +43,21 @@ export function DeadLetters({ query }: { readonly query: URLSearchParams }): JSX
 
 function GroupList({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
-  const from = Number(query.get('from') ?? 0)
-  const { data, error } = useApi<Page<DeadLetterRow>>(address('/api/dead-letters', { search, from }), 10_000)
+  const { data, error } = useList<Page<DeadLetterRow>>('/api/dead-letters', { search }, 10_000)
   return (
     <>
       <h1>Dead letters</h1>
       <div class="tools">
-        <Search view="dead-letters" label="Search groups" query={query} />
+        <Search label="Search groups" />
       </div>
       <Alert error={error} />
-      <Table
+      <List
         columns={COLUMNS}
-        rows={data?.rows}
+        page={data}
+        noun="group"
         keyOf={row => row.group}
         empty={search === '' ? 'No group has dead letters.' : 'No group matches.'}
       />
-      <Pages view="dead-letters" values={{ search }} from={from} total={data?.total} />
     </>
   )
 }
@@ -67,12 +65,7 @@ function GroupList({ query }: { readonly query: URLSearchParams }): JSX.Element 
 function DeadLettersOf({ group, query }: { readonly group: string; readonly query: URLSearchParams }): JSX.Element {
   const [replays, setReplays] = useState(0)
   const reason = query.get('reason') ?? undefined
-  const from = Number(query.get('from') ?? 0)
-  const { data, error } = useApi<DeadLetterDetails>(
-    address('/api/dead-letters/group', { group, reason, from }),
-    undefined,
-    replays
-  )
+  const { data, error } = useList<DeadLetterDetails>('/api/dead-letters/group', { group, reason }, undefined, replays)
   const columns: readonly Column<FailureReason>[] = [
     {
       title: 'Reason',
@@ -134,8 +127,7 @@ function DeadLettersOf({ group, query }: { readonly group: string; readonly quer
             isDisabled={data.letters.total === 0}
             onEnd={() => setReplays(last => last + 1)}
           />
-          <MessageTable rows={data.letters.rows} empty="No pending dead letters." />
-          <Pages view="dead-letters" values={{ group, reason }} from={from} total={data.letters.total} />
+          <MessageList page={data.letters} empty="No pending dead letters." />
         </>
       )}
     </>

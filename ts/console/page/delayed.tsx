@@ -3,9 +3,10 @@ import { useState } from 'preact/hooks'
 import type { DelayedPage, DelayedRow } from '../types.js'
 import { span } from '../../format.js'
 import { count, time } from './format.js'
+import { Search } from './list.js'
 import { messageLink } from './message-table.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, ReadOnly, Search, Table } from './parts.js'
+import { Facts, Alert, ReadOnly, Table } from './parts.js'
 import { address, isWritable, post } from './server.js'
 import { useAction } from './use-action.js'
 import { useApi } from './use-api.js'
@@ -52,7 +53,7 @@ export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Ele
     <>
       <h1>Delayed messages</h1>
       <div class="tools">
-        <Search view="delayed" label="Search topics" query={query} />
+        <Search label="Search topics" />
       </div>
       <Alert error={error ?? action.error} />
       {data?.errors.map(each => (

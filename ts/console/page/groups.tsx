@@ -1,12 +1,11 @@
 import type { JSX } from 'preact'
 import type { GroupPage, GroupRow } from '../types.js'
 import { age, count, rate } from './format.js'
+import { List, Search, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert, Pages, Search, Table } from './parts.js'
+import { Alert } from './parts.js'
 import { Badge } from './problems.js'
 import { href } from './route.js'
-import { address } from './server.js'
-import { useApi } from './use-api.js'
 
 const COLUMNS: readonly Column<GroupRow>[] = [
   { title: 'Group', cell: ({ group }) => <a href={href('group', { group })}>{group}</a> },
@@ -53,18 +52,18 @@ function Status({ health }: { readonly health: GroupRow['health'] }): JSX.Elemen
 /** Groups with problems first, then by lag. */
 export function Groups({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
-  const from = Number(query.get('from') ?? 0)
-  const { data, error } = useApi<GroupPage>(address('/api/groups', { search, from }), 5_000)
+  const { data, error } = useList<GroupPage>('/api/groups', { search }, 5_000)
   return (
     <>
       <h1>Consumer groups</h1>
       <div class="tools">
-        <Search view="groups" label="Search groups" query={query} />
+        <Search label="Search groups" />
       </div>
       <Alert error={error ?? data?.error} />
-      <Table
+      <List
         columns={COLUMNS}
-        rows={data?.rows}
+        page={data}
+        noun="group"
         keyOf={({ group }) => group}
         empty={
           search === ''
@@ -72,7 +71,6 @@ export function Groups({ query }: { readonly query: URLSearchParams }): JSX.Elem
             : 'No group matches.'
         }
       />
-      <Pages view="groups" values={{ search }} from={from} total={data?.total} />
     </>
   )
 }

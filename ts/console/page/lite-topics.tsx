@@ -1,12 +1,10 @@
 import type { JSX } from 'preact'
-import { counted } from '../../format.js'
-import type { LiteTopicList, LiteTopicRow } from '../types.js'
+import type { LiteTopicRow, Page } from '../types.js'
 import { ago, count } from './format.js'
+import { List, Search, filterList, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert, Search, Table } from './parts.js'
-import { href, replaceRoute } from './route.js'
-import { address } from './server.js'
-import { useApi } from './use-api.js'
+import { Alert } from './parts.js'
+import { href } from './route.js'
 
 function columnsOf(topic: string): Column<LiteTopicRow>[] {
   return [
@@ -32,44 +30,29 @@ function columnsOf(topic: string): Column<LiteTopicRow>[] {
 /** The lite topics of a parent, as a section of its page. */
 export function LiteTopics({ topic, query }: { readonly topic: string; readonly query: URLSearchParams }): JSX.Element {
   const values = { topic, search: query.get('search') ?? '', byLag: query.get('byLag') === 'true' }
-  const [after, from] = [query.get('after') ?? '', query.get('from') ?? '']
-  const { data, error } = useApi<LiteTopicList>(address('/api/lite-topics', { ...values, after, from }), 5_000)
+  const { data, error } = useList<Page<LiteTopicRow>>('/api/lite-topics', values, 5_000)
   return (
     <>
       <h2>Lite topics</h2>
       <div class="tools">
-        <Search view="topic" label="Search by prefix" query={query} />
+        <Search label="Search by prefix" />
         <label>
           <input
             type="checkbox"
             checked={values.byLag}
-            onChange={event => replaceRoute('topic', { ...values, byLag: event.currentTarget.checked })}
+            onChange={event => filterList({ byLag: event.currentTarget.checked })}
           />{' '}
           Largest lag first
         </label>
       </div>
       <Alert error={error} />
-      {(data !== undefined || error === undefined) && (
-        <Table
-          columns={columnsOf(topic)}
-          rows={data?.rows}
-          keyOf={({ name, brokerName }) => `${name}@${brokerName}`}
-          empty={
-            data?.total !== 0
-              ? 'No more lite topics.'
-              : values.search === ''
-                ? 'No lite topics yet. A message creates one.'
-                : 'No lite topic matches.'
-          }
-        />
-      )}
-      {data !== undefined && data.total > 0 && (
-        <nav class="pages" aria-label="Pages">
-          {after + from !== '' && <a href={href('topic', values)}>← First</a>}
-          <span>{counted(data.total, 'lite topic')}</span>
-          {data.next !== undefined && <a href={href('topic', { ...values, ...data.next })}>Next →</a>}
-        </nav>
-      )}
+      <List
+        columns={columnsOf(topic)}
+        page={data}
+        noun="lite topic"
+        keyOf={({ name, brokerName }) => `${name}@${brokerName}`}
+        empty={values.search === '' ? 'No lite topics yet. A message creates one.' : 'No lite topic matches.'}
+      />
     </>
   )
 }

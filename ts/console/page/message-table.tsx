@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import { failureText } from '../../admin/dead-letters/failure-reasons.js'
-import type { MessageRow } from '../types.js'
+import type { ListPage, MessagePosition, MessageRow } from '../types.js'
 import { time } from './format.js'
+import { List } from './list.js'
 import type { Column } from './parts.js'
 import { Table } from './parts.js'
 import { href } from './route.js'
@@ -35,26 +36,36 @@ const OPTIONAL_COLUMNS: readonly (Column<MessageRow> & { cell: (row: MessageRow)
   { title: 'Original topic', isMinor: true, cell: ({ origin }) => origin ?? '' }
 ]
 
-/** A list of messages. */
-export function MessageTable(properties: {
-  readonly rows: readonly MessageRow[] | undefined
-  readonly empty: string
-  readonly extra?: Column<MessageRow>
-}): JSX.Element {
-  const { rows, empty, extra } = properties
-  const columns: Column<MessageRow>[] = [
+/** What tells the rows of messages apart. */
+export function messageKey({ topic, brokerName, queueId, queueOffset }: MessagePosition): string {
+  return `${topic}@${brokerName}:${queueId}:${queueOffset}`
+}
+
+function columnsOf(rows: readonly MessageRow[] | undefined, extra?: Column<MessageRow>): Column<MessageRow>[] {
+  return [
     { title: 'Stored', isMinor: true, cell: ({ storeTimestamp }) => <time>{time(storeTimestamp)}</time> },
     { title: 'Body', cell: messageLink },
     // An extra column takes the room of the least useful ones, so that the body stays readable.
     ...OPTIONAL_COLUMNS.slice(0, extra && -2).filter(({ cell }) => rows?.some(row => cell(row) !== '')),
     ...(extra === undefined ? [] : [extra])
   ]
-  return (
-    <Table
-      columns={columns}
-      rows={rows}
-      keyOf={({ topic, brokerName, queueId, queueOffset }) => `${topic}@${brokerName}:${queueId}:${queueOffset}`}
-      empty={empty}
-    />
-  )
+}
+
+/** Some messages. */
+export function MessageTable(properties: {
+  readonly rows: readonly MessageRow[] | undefined
+  readonly empty: string
+  readonly extra?: Column<MessageRow>
+}): JSX.Element {
+  const { rows, empty, extra } = properties
+  return <Table columns={columnsOf(rows, extra)} rows={rows} keyOf={messageKey} empty={empty} />
+}
+
+/** A {@link List} of messages. */
+export function MessageList(properties: {
+  readonly page: ListPage<MessageRow> | undefined
+  readonly empty: string
+}): JSX.Element {
+  const { page, empty } = properties
+  return <List columns={columnsOf(page?.rows)} page={page} noun="message" keyOf={messageKey} empty={empty} />
 }

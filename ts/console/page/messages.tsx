@@ -2,12 +2,12 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { MessagePage } from '../types.js'
 import { time } from './format.js'
-import { MessageTable } from './message-table.js'
+import { useList } from './list.js'
+import { MessageList } from './message-table.js'
 import { Alert } from './parts.js'
 import { href } from './route.js'
 import { BodySearch } from './search.js'
-import { address, isWritable } from './server.js'
-import { useApi } from './use-api.js'
+import { isWritable } from './server.js'
 
 /** The form fields that become query parameters. */
 const FIELDS = ['topic', 'key', 'id', 'text'] as const
@@ -76,25 +76,18 @@ function localTime(ms: number): string {
   return time(ms).replace(' ', 'T')
 }
 
-/** A page of messages, with a link to older ones. */
-function MessageList({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const values = Object.fromEntries(query)
-  const { data, error } = useApi<MessagePage>(address('/api/messages', values))
+function Stored({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  const { data, error } = useList<MessagePage>('/api/messages', Object.fromEntries(query))
   return (
     <>
       <Alert error={error} />
-      {(data !== undefined || error === undefined) && <MessageTable rows={data?.rows} empty="No messages found." />}
-      {data?.older !== undefined && (
-        <nav class="pages">
-          <a href={href('messages', { ...values, cursor: data.older })}>Older →</a>
-        </nav>
-      )}
+      {(data !== undefined || error === undefined) && <MessageList page={data} empty="No messages found." />}
     </>
   )
 }
 
 function Results({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  if (!query.has('text')) return <MessageList query={query} />
+  if (!query.has('text')) return <Stored query={query} />
   if (query.has('key') || query.has('id'))
     return <Alert error="Search by key, by message id or in bodies, one at a time." />
   return <BodySearch values={Object.fromEntries(query)} />

@@ -1,10 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact'
 import type { MessageFailure } from '../../message/failure.js'
-import { PAGE_ROWS } from '../page-rows.js'
 import { count } from './format.js'
 import type { Page } from '../types.js'
-import { href, replaceRoute } from './route.js'
-import type { Values } from './server.js'
 
 /** An error, shown above the last data. */
 export function Alert({ error }: { readonly error: string | undefined }): JSX.Element | null {
@@ -82,46 +79,6 @@ export function Facts({ facts }: { readonly facts: readonly (readonly [string, C
         </div>
       ))}
     </dl>
-  )
-}
-
-/** A field that searches the names of a list. */
-export function Search(properties: {
-  readonly view: string
-  readonly label: string
-  readonly query: URLSearchParams
-}): JSX.Element {
-  const { view, label, query } = properties
-  const others = Object.fromEntries([...query].filter(([name]) => name !== 'from' && name !== 'after'))
-  return (
-    <input
-      type="search"
-      aria-label={label}
-      placeholder={label}
-      value={query.get('search') ?? ''}
-      onInput={event => replaceRoute(view, { ...others, search: event.currentTarget.value })}
-    />
-  )
-}
-
-/** Pagination links. */
-export function Pages(properties: {
-  readonly view: string
-  readonly values: Values
-  readonly from: number
-  readonly total: number | undefined
-}): JSX.Element | null {
-  const { view, values, from, total = 0 } = properties
-  if (total === 0) return null
-  const to = Math.min(from + PAGE_ROWS, total)
-  return (
-    <nav class="pages" aria-label="Pages">
-      {from > 0 && <a href={href(view, { ...values, from: Math.max(0, from - PAGE_ROWS) })}>← Previous</a>}
-      <span>
-        {count(from + 1)}–{count(to)} of {count(total)}
-      </span>
-      {to < total && <a href={href(view, { ...values, from: to })}>Next →</a>}
-    </nav>
   )
 }
 

@@ -2,10 +2,9 @@ import type { JSX } from 'preact'
 import { quotaAmount } from '../../format.js'
 import type { Page, QuotaRow } from '../types.js'
 import { count } from './format.js'
+import { List, Search, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert, Pages, Search, Table } from './parts.js'
-import { address } from './server.js'
-import { useApi } from './use-api.js'
+import { Alert } from './parts.js'
 
 const COLUMNS: readonly Column<QuotaRow>[] = [
   {
@@ -29,22 +28,21 @@ const COLUMNS: readonly Column<QuotaRow>[] = [
 
 /** The use of each limit. */
 export function Quotas({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const [search, from] = [query.get('search') ?? '', Number(query.get('from') ?? 0)]
-  const { data, error } = useApi<Page<QuotaRow>>(address('/api/quotas', { search, from }), 2_000)
+  const { data, error } = useList<Page<QuotaRow>>('/api/quotas', { search: query.get('search') ?? '' }, 2_000)
   return (
     <>
       <h1>Quotas</h1>
       <div class="tools">
-        <Search view="quotas" label="Search users and topics" query={query} />
+        <Search label="Search users and topics" />
       </div>
       <Alert error={error} />
-      <Table
+      <List
         columns={COLUMNS}
-        rows={error === undefined ? data?.rows : (data?.rows ?? [])}
+        page={data}
+        noun="limit"
         keyOf={({ subject, quota, brokerName }) => `${subject} ${quota} ${brokerName}`}
         empty="No quota is in use."
       />
-      <Pages view="quotas" values={{ search }} from={from} total={data?.total} />
       <p class="quiet">
         Quotas are set with <code>rocketmq-native quotas set</code>.
       </p>

@@ -18,16 +18,17 @@ export function replaceRoute(view: string, values: Values): void {
   location.replace(href(view, values))
 }
 
-function read(): Route {
+/** The route in the address bar. Every component renders again when it changes. */
+export function currentRoute(): Route {
   const [view = '', query = ''] = location.hash.replace(/^#\//, '').split('?')
   return { view, query: new URLSearchParams(query) }
 }
 
 /** The current route. */
 export function useRoute(): Route {
-  const [route, setRoute] = useState(read)
+  const [route, setRoute] = useState(currentRoute)
   useEffect(() => {
-    const update = (): void => setRoute(read())
+    const update = (): void => setRoute(currentRoute())
     addEventListener('hashchange', update)
     return () => removeEventListener('hashchange', update)
   }, [])

@@ -3,12 +3,12 @@ import { useState } from 'preact/hooks'
 import { timingText } from '../../format.js'
 import type { SchedulePage, ScheduleRow } from '../types.js'
 import { count, time } from './format.js'
+import { List, Search, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert, Pages, ReadOnly, Search, Table } from './parts.js'
+import { Alert, ReadOnly } from './parts.js'
 import { href } from './route.js'
 import { address, isWritable, post } from './server.js'
 import { useAction } from './use-action.js'
-import { useApi } from './use-api.js'
 
 const COLUMNS: readonly Column<ScheduleRow>[] = [
   {
@@ -30,9 +30,9 @@ const COLUMNS: readonly Column<ScheduleRow>[] = [
 
 /** The schedules, with buttons to pause, resume and delete them. */
 export function Schedules({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const [search, from] = [query.get('search') ?? '', Number(query.get('from') ?? 0)]
+  const search = query.get('search') ?? ''
   const [revision, setRevision] = useState(0)
-  const { data, error } = useApi<SchedulePage>(address('/api/schedules', { search, from }), 5_000, revision)
+  const { data, error } = useList<SchedulePage>('/api/schedules', { search }, 5_000, revision)
   const { error: failure, isRunning = false, run } = useAction<unknown>()
   const change = ({ name, cluster }: ScheduleRow, action: string): void => {
     if (action === 'delete' && !confirm(`Delete schedule ${name}?`)) return
@@ -53,7 +53,7 @@ export function Schedules({ query }: { readonly query: URLSearchParams }): JSX.E
     <>
       <h1>Schedules</h1>
       <div class="tools">
-        <Search view="schedules" label="Search schedules" query={query} />
+        <Search label="Search schedules" />
         {isWritable &&
           data?.clusters.map(cluster => (
             <a key={cluster} class="button" href={href('schedule', { cluster })}>
@@ -64,13 +64,13 @@ export function Schedules({ query }: { readonly query: URLSearchParams }): JSX.E
       {[error, failure, ...(data?.errors ?? [])].map(each => (
         <Alert key={each} error={each} />
       ))}
-      <Table
+      <List
         columns={isWritable ? [...COLUMNS, { title: 'Change', cell: buttons }] : COLUMNS}
-        rows={data?.rows}
+        page={data}
+        noun="schedule"
         keyOf={({ cluster, name }) => `${cluster} ${name}`}
         empty="No schedules."
       />
-      <Pages view="schedules" values={{ search }} from={from} total={data?.total} />
       {!isWritable && <ReadOnly action="change schedules" />}
     </>
   )

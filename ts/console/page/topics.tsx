@@ -2,11 +2,12 @@ import type { JSX } from 'preact'
 import { exactSpan, size } from '../../format.js'
 import type { Page, TopicDetails, TopicQueue, TopicRow, TopicStorage } from '../types.js'
 import { ago, count, rate } from './format.js'
+import { List, Search, filterList, useList } from './list.js'
 import { LiteTopics } from './lite-topics.js'
 import { TopicActions } from './messages.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, Pages, Search, Table } from './parts.js'
-import { href, replaceRoute } from './route.js'
+import { Facts, Alert, Table } from './parts.js'
+import { href } from './route.js'
 import { address } from './server.js'
 import { useApi } from './use-api.js'
 
@@ -51,26 +52,26 @@ const COLUMNS: readonly Column<TopicRow>[] = [
 /** Topics by name. */
 export function Topics({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const values = { search: query.get('search') ?? '', all: query.get('all') === 'true' }
-  const from = Number(query.get('from') ?? 0)
-  const { data, error } = useApi<Page<TopicRow>>(address('/api/topics', { ...values, from }), 5_000)
+  const { data, error } = useList<Page<TopicRow>>('/api/topics', values, 5_000)
   return (
     <>
       <h1>Topics</h1>
       <div class="tools">
-        <Search view="topics" label="Search topics" query={query} />
+        <Search label="Search topics" />
         <label>
           <input
             type="checkbox"
             checked={values.all}
-            onChange={event => replaceRoute('topics', { ...values, all: event.currentTarget.checked })}
+            onChange={event => filterList({ all: event.currentTarget.checked })}
           />{' '}
           Include system topics
         </label>
       </div>
       <Alert error={error} />
-      <Table
+      <List
         columns={COLUMNS}
-        rows={data?.rows}
+        page={data}
+        noun="topic"
         keyOf={({ topic }) => topic}
         empty={
           values.search === ''
@@ -78,7 +79,6 @@ export function Topics({ query }: { readonly query: URLSearchParams }): JSX.Elem
             : 'No topic matches.'
         }
       />
-      <Pages view="topics" values={values} from={from} total={data?.total} />
     </>
   )
 }
