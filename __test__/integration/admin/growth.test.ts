@@ -293,7 +293,7 @@ describe("the console's pages of a topic with 200 queues", () => {
       const next = await page(measured, { cursor })
       assert.ok(traffic.bytes < 800 * KIB, `${traffic.bytes} bytes`)
       rows.push(...next.rows)
-      cursor = next.older
+      cursor = next.next
     }
     assert.deepEqual(rows.map(placeOf), placesOf(newestFirst))
   })

@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { it } from 'node:test'
 import { chromium } from 'playwright-core'
 import { startServer } from '../../../ts/index.js'
+import { findChromium } from '../../support/browser.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { findChromium } from '../../support/browser.js'
 
 const executablePath = findChromium()
 const skip = executablePath === undefined && 'there is no Chromium here'
