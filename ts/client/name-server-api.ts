@@ -16,7 +16,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { hasMaster, parseTopicRouteData } from '../route/topic-route-data.js'
 import { abortable } from '../abort-listeners.js'
-import { EmptyNameServers, type RegisteredBrokers, brokersIn } from './empty-name-servers.js'
+import { NameServerViews, type RegisteredBrokers, brokersIn } from './name-server-views.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
 
@@ -46,19 +46,19 @@ interface AddressedResponse {
 /**
  * Requests to name servers. One server is used until it is unreachable or turns out to be a broker, then the next in
  * the list. The timeout is divided among the remaining servers, so that one that hangs does not use it up and fail the
- * waiting send. A server that knows no broker is believed only if no other knows one.
+ * waiting send. A server is believed only if no other knows more brokers.
  */
 export class NameServerApi {
   /** The servers, and the one in use. */
   readonly nameServers: NameServers
   readonly #remoting: Remoting
-  readonly #empty: EmptyNameServers
+  readonly #views: NameServerViews
   readonly #onResponse: (address: string) => void
 
   /** @param onResponse called with the address of the server that responded */
   constructor(remoting: Remoting, nameServers: NameServers, onResponse: (address: string) => void = () => undefined) {
     this.#remoting = remoting
-    this.#empty = new EmptyNameServers(remoting)
+    this.#views = new NameServerViews(remoting)
     this.nameServers = nameServers
     this.#onResponse = onResponse
   }
@@ -66,15 +66,20 @@ export class NameServerApi {
   /**
    * The route of a topic; undefined when the name server does not know the topic.
    *
+   * @param isKnown whether the caller compares it with an earlier route. Sends wait for such a lookup after a failure,
+   *   so it asks other name servers only if it finds no route
    * @throws RouteError when no name server responds, or one refuses access
    * @throws BrokerError when one responds with another error
    * @throws ProtocolError if the route is malformed
    */
-  async getTopicRoute(topic: string, options: WaitOptions): Promise<TopicRouteData | undefined> {
+  async getTopicRoute(topic: string, options: WaitOptions, isKnown = false): Promise<TopicRouteData | undefined> {
     const code = RequestCode.GET_ROUTEINFO_BY_TOPIC
     // Our name server sends a notification when an unknown topic appears (`TopicRouteService.refreshIfUsed`); Apache's
     // ignores the field.
-    const { address, response } = await this.#invoke(code, { topic, tellWhenKnown: 'true' }, options)
+    const fields = { topic, tellWhenKnown: 'true' }
+    const quick = isKnown ? await this.#invokeAny(code, fields, options) : undefined
+    const isDenied = quick?.response.code === ResponseCode.TOPIC_NOT_EXIST && this.nameServers.addresses.length > 1
+    const { address, response } = quick && !isDenied ? quick : await this.#invokeFullest(code, fields, options)
     if (response.code === ResponseCode.TOPIC_NOT_EXIST) return undefined
     if (response.code === ResponseCode.SUCCESS) return readRoute(topic, address, response.body)
     const error = new BrokerError(response.code, response.remark, address, code, response.extFields)
@@ -115,7 +120,7 @@ export class NameServerApi {
   /** Undefined when the name server gives no result, as a proxy does. Never rejects. */
   async registeredBrokers(options: WaitOptions): Promise<RegisteredBrokers | undefined> {
     try {
-      const { response } = await this.#invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)
+      const { response } = await this.#invokeFullest(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)
       return brokersIn(response)
     } catch {
       return undefined
@@ -141,7 +146,9 @@ export class NameServerApi {
    * @throws RouteError when no name server responds, BrokerError for any unsuccessful response
    */
   async invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<RemotingCommand> {
-    const { address, response } = await this.#invoke(code, extFields, options)
+    const { address, response } = await (LISTS.has(code)
+      ? this.#invokeFullest(code, extFields, options)
+      : this.#invokeAny(code, extFields, options))
     if (response.code !== ResponseCode.SUCCESS)
       throw new BrokerError(response.code, response.remark, address, code, response.extFields)
     return response
@@ -153,14 +160,18 @@ export class NameServerApi {
     return (await this.#remoting.invoke(address, request, options)).code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED
   }
 
-  /** Repeats a request on another server if the one that has responded knows no broker. */
-  async #invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<AddressedResponse> {
+  /** Repeats a request on another server if that knows more brokers than the one that has responded. */
+  async #invokeFullest(
+    code: number,
+    extFields: Record<string, string>,
+    options: WaitOptions
+  ): Promise<AddressedResponse> {
     const deadlineMs = Date.now() + options.timeoutMs
     const remainingMs = (): number => Math.max(deadlineMs - Date.now(), 1)
+    this.#views.refresh(this.nameServers.addresses, options.timeoutMs)
     const first = await this.#invokeAny(code, extFields, options)
-    if (first.response.code !== ResponseCode.TOPIC_NOT_EXIST && !LISTS.has(code)) return first
-    // Up to three round trips follow: to this server, to the others, and the repeated request.
-    const search = this.#empty.findReplacement(first.address, this.nameServers.addresses, Math.ceil(remainingMs() / 3))
+    // The repeated request and the caller need time too.
+    const search = this.#views.findFuller(first.address, Math.ceil(remainingMs() / 3))
     const replacement = await abortable('the request to a name server', search, options.signal)
     if (replacement === undefined) return first
     this.nameServers.prefer(replacement)

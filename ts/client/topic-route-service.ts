@@ -114,7 +114,8 @@ export class TopicRouteService {
 
   async #lookUp(topic: string, template: TopicTemplate | undefined): Promise<TopicRouteData | undefined> {
     const { nameServerApi, waitOptions } = this.#context
-    const found = await nameServerApi.getTopicRoute(template?.createTopicKey ?? topic, waitOptions())
+    const isKnown = template === undefined && this.#context.routes.get(topic) !== undefined
+    const found = await nameServerApi.getTopicRoute(template?.createTopicKey ?? topic, waitOptions(), isKnown)
     if (found === undefined) {
       if (this.#context.routes.get(topic) !== undefined) this.#missing.add(topic)
       return undefined
@@ -148,7 +149,7 @@ export class TopicRouteService {
     const withoutTopic = unexplained.filter(name => registered.withTopics.has(name))
     if (withoutTopic.length === 0) return this.#accept(topic, found, findings)
     // They may have registered only after the first lookup.
-    const latest = await nameServerApi.getTopicRoute(topic, waitOptions())
+    const latest = await nameServerApi.getTopicRoute(topic, waitOptions(), true)
     if (latest === undefined) return undefined
     for (const name of withoutTopic)
       if (!hasMaster(latest, name) && !isToldOf(latest, name)) findings.set(name, 'lost the topic')
