@@ -195,6 +195,7 @@ export type {
 export type { ClusterAdmin, ClusterChoice } from './admin/cluster-state/cluster.js'
 export type { StateChange } from './admin/cluster-state/state-changes.js'
 export type { Difference, OutdatedBroker } from './admin/cluster-state/state-copies.js'
+export type { AbsentBroker } from './admin/requests/roster.js'
 export type { SettingSource } from './admin/servers/brokers.js'
 export type {
   BrokerAdmin,

@@ -47,6 +47,8 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
         import('../doctor/group.js'),
         import('../doctor/survey.js')
       ])
+    const { examineInPart, markedAsPartial } = await import('../doctor/absence.js')
+    const { inPart } = await import('../admin/requests/roster.js')
     const all: Finding[] = []
     const report = (findings: readonly Finding[]): void => {
       all.push(...findings)
@@ -59,15 +61,16 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
     const { hasBrokers, isProxy } = await examineCluster(admin, report)
     if ((hasBrokers || isProxy) && topic !== undefined) {
-      report(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
+      report(await examineInPart(() => examineTopic(admin, topic)).catch(unexamined(`topic ${topic}`)))
     }
     const onWatch = (groups: readonly string[]): void => {
       const which = groups.length === 1 ? `group ${groups[0]}` : counted(groups.length, 'group')
       if (terminal.stderr.isTTY) terminal.printError(`        watching ${which} for ${seconds} s`)
     }
     if (hasBrokers && group === undefined && topic === undefined) {
-      const { findings, failure } = await examineGroups(admin, seconds * 1_000, onWatch)
-      report(findings.map(atMostWarning))
+      const { result, absent } = await inPart(() => examineGroups(admin, seconds * 1_000, onWatch))
+      const { findings, failure } = result
+      report(markedAsPartial(findings, absent).map(atMostWarning))
       // A server that fails has its own finding, with better advice.
       if (failure !== undefined && count('fault') === 0) {
         const advice = 'rocketmq-native doctor -g <group> checks one group, without listing them'
@@ -75,7 +78,11 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
       }
     } else if (hasBrokers && group !== undefined) {
       onWatch([group])
-      report(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
+      report(
+        await examineInPart(() => examineGroup(admin, group, topic, seconds * 1_000)).catch(
+          unexamined(`group ${group}`)
+        )
+      )
     } else if (isProxy && group !== undefined) {
       report(await examineGroupAtProxy(admin, group).catch(unexamined(`group ${group}`)))
     }

@@ -7,6 +7,7 @@ import { aclCommand } from './admin/acl.js'
 import { applyCommand, describeCommand } from './admin/apply.js'
 import { chooseCommand } from './admin/choose.js'
 import { clusterCommand } from './admin/cluster.js'
+import { retireCommand } from './admin/retire.js'
 import { configCommand } from './admin/config.js'
 import { deadLettersCommand } from './admin/dead-letters.js'
 import { drainCommand } from './admin/drain.js'
@@ -64,7 +65,8 @@ const COMMANDS_BY_TASK: Record<string, ((terminal: Terminal) => Command)[]> = {
     readyCommand,
     drainCommand,
     replicasCommand,
-    peersCommand
+    peersCommand,
+    retireCommand
   ],
   'Back up and recover:': [backupCommand, backupKeyCommand, snapshotsCommand, restoreCommand, siteCommand],
   'Migrate and upgrade:': [checkMigrationCommand, chooseCommand]

@@ -19,6 +19,7 @@ export type Remoting = Pick<
   | 'setHealthHandler'
   | 'setFaultHandler'
   | 'setTunnelEntries'
+  | 'setBrokerNames'
   | 'leave'
   | 'disconnect'
   | 'close'

@@ -18,7 +18,7 @@ import { tail } from './tail.js'
 import { listTopics, showTopic } from './topics.js'
 
 /** Handles a GET request, and returns its JSON response. */
-type Read = (query: Query, options: AdminCallOptions) => Promise<unknown>
+type Read = (query: Query, options: AdminCallOptions) => Promise<object>
 
 /** Handles a POST request. Each progress report, and then the result, is a line of the response. */
 type Write = (
@@ -50,7 +50,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
       ['/api/messages/tail', (query, options) => tail(admin, query, options)],
       ['/api/messages/search', (query, options) => search(admin, query, options)],
       ['/api/message', (query, options) => showMessage(admin, query, options)],
-      ['/api/message/groups', (query, options) => messageStatus(admin, query, options)],
+      ['/api/message/groups', async (query, options) => ({ groups: await messageStatus(admin, query, options) })],
       ['/api/dead-letters', (query, options) => listDeadLetters(admin, query, options)],
       ['/api/dead-letters/group', (query, options) => showDeadLetters(admin, query, options)],
       ['/api/offsets/preview', (query, options) => previewReset(admin, query, options)],

@@ -1,12 +1,14 @@
 import type { Admin } from '../admin/admin.js'
 import { type RuntimeInfo, brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
+import { absenceOf } from '../doctor/absence.js'
+import { MASTER_ID, byBrokerName } from '../route/topic-route-data.js'
 import { orFailed } from './pages.js'
 import type { BrokerRow, BrokerRuntime, Failover } from './types.js'
 
-/** All brokers, masters and slaves. */
+/** All brokers: masters, slaves, and those that are absent. */
 export async function listBrokers(admin: Admin, options: AdminCallOptions): Promise<BrokerRow[]> {
-  const brokers = await admin.brokers.list(options)
+  const [brokers, absent] = await Promise.all([admin.brokers.list(options), admin.brokers.absent(options)])
   const rows = brokers.flatMap(({ cluster, brokerName, brokerAddrs }) =>
     [...brokerAddrs].map(async ([brokerId, address]) => ({
       cluster,
@@ -17,7 +19,12 @@ export async function listBrokers(admin: Admin, options: AdminCallOptions): Prom
     }))
   )
   const [lag, ...listed] = await Promise.all([admin.replicas.lag(options), ...rows])
-  return listed.map(row => ({ ...row, lagBytes: lag.get(row.address) }))
+  const stopped = absent.map(broker => {
+    const { what, advice } = absenceOf(broker)
+    const { cluster, brokerName } = broker
+    return { cluster, brokerName, brokerId: MASTER_ID, address: '', runtime: { error: `${what}; ${advice}` } }
+  })
+  return [...listed.map(row => ({ ...row, lagBytes: lag.get(row.address) })), ...stopped].sort(byBrokerName)
 }
 
 /** The controllers, and the replica groups that they manage. */

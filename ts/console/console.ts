@@ -1,3 +1,4 @@
+import { inPart } from '../admin/requests/roster.js'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -125,7 +126,10 @@ export class Console {
       response.setHeader('allow', allowed)
       return sendJson(response, 405, { error: `${pathname} accepts only ${allowed}` })
     }
-    if (read !== undefined) return sendJson(response, 200, await read(query, { signal }))
+    if (read !== undefined) {
+      const { result, absent } = await inPart(() => read(query, { signal }))
+      return sendJson(response, 200, absent.length === 0 ? result : { ...result, absent })
+    }
     if (write === undefined) return this.#sendPage(response)
     const writeRefused = writeRefusal(headers, this.#token)
     if (writeRefused !== undefined) return sendJson(response, 403, { error: writeRefused })

@@ -2,6 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
 import type { GroupLag } from '../admin/groups/lag.js'
 import { expiredOf, oldestAgeOf } from '../admin/groups/lag-figures.js'
+import { inPart } from '../admin/requests/roster.js'
+import { examineInPart } from '../doctor/absence.js'
 import { examineCluster } from '../doctor/cluster.js'
 import { problemsOf, unexamined } from '../doctor/finding.js'
 import type { GroupSnapshot, SilentClients } from '../doctor/group.js'
@@ -45,6 +47,8 @@ export class Monitor {
   cluster: readonly Problem[] = []
   /** Why groups are missing from the last round. */
   error: string | undefined
+  /** The brokers that the figures of the last round lack. */
+  absent: readonly string[] = []
   /** When the last round ended; undefined during the first one. */
   checkedAt: number | undefined
   readonly #admin: Admin
@@ -79,8 +83,14 @@ export class Monitor {
       const start = performance.now()
       // The checks report a broker that does not respond, and the chart has a gap then.
       const sent = this.#sendRate.next(signal).catch(() => undefined)
-      await Promise.all([this.#checkCluster(), this.#checkGroups(signal)])
-      this.#recordTraffic(await sent)
+      const [, { result: lags, absent }] = await Promise.all([
+        this.#checkCluster(),
+        inPart(() => this.#checkGroups(signal))
+      ])
+      this.absent = absent
+      // A chart has a gap rather than a partial total, which would look like progress.
+      this.history.add(Date.now(), absent.length === 0 ? lags : new Map(lags.keys().map(group => [group, NaN])))
+      this.#recordTraffic(absent.length === 0 ? await sent : undefined)
       this.checkedAt = Date.now()
       const took = performance.now() - start
       const pauseMs = Math.max(PERIOD_MS - took, took * PAUSE_FACTOR)
@@ -90,7 +100,7 @@ export class Monitor {
 
   #recordTraffic(sent: number | undefined): void {
     const finished = [...this.groups.values()].reduce((sum, { state }) => sum + state.consumeTps, 0)
-    const rates = { sent: sent ?? NaN, finished: this.error === undefined ? finished : NaN }
+    const rates = { sent: sent ?? NaN, finished: this.error === undefined && this.absent.length === 0 ? finished : NaN }
     this.traffic.add(Date.now(), new Map(Object.entries(rates)))
   }
 
@@ -111,12 +121,14 @@ export class Monitor {
     const topics = [...new Set(queues.map(({ queue }) => queue.topic))].filter(topic => !topic.startsWith('%'))
     const problems: Problem[] = []
     await inBatches(topics, async topic => {
-      for (const finding of problemsOf(await examineTopic(this.#admin, topic))) problems.push({ ...finding, topic })
+      for (const finding of problemsOf(await examineInPart(() => examineTopic(this.#admin, topic))))
+        problems.push({ ...finding, topic })
     })
     return problems
   }
 
-  async #checkGroups(signal: AbortSignal): Promise<void> {
+  /** @returns the lag of each group */
+  async #checkGroups(signal: AbortSignal): Promise<Map<string, number>> {
     const lags = new Map<string, number>()
     let failure: string | undefined
     try {
@@ -132,7 +144,7 @@ export class Monitor {
     }
     this.error = failure
     for (const group of this.groups.keys()) if (!lags.has(group)) this.groups.delete(group)
-    this.history.add(Date.now(), lags)
+    return lags
   }
 
   async #sample(group: string, disabledAt: readonly string[], signal: AbortSignal): Promise<GroupSample> {

@@ -5,7 +5,7 @@ import { PAGE_ROWS } from './page-rows.js'
 import type { Overview, Problem } from './types.js'
 
 /** The findings of the monitor's last round, faults first. It sends no requests. */
-export function showOverview({ cluster, groups, names, error, checkedAt, traffic }: Monitor): Overview {
+export function showOverview({ cluster, groups, names, error, absent, checkedAt, traffic }: Monitor): Overview {
   const samples = [...groups].filter(([group]) => !isOnlooker(group)).map(([, sample]) => sample)
   // An unreachable server has its own finding, with better advice.
   const isExplained = cluster.some(({ level }) => level === 'fault')
@@ -22,6 +22,7 @@ export function showOverview({ cluster, groups, names, error, checkedAt, traffic
   const { times, values: sent } = traffic.curve('sent')
   return {
     checkedAt: checkedAt ?? null,
+    ...(absent.length > 0 && { absent }),
     problems: [...faults!, ...warnings!].slice(0, PAGE_ROWS),
     faults: faults!.length,
     warnings: warnings!.length,

@@ -36,6 +36,8 @@ export interface Problem extends Finding {
 
 /** The result of the last round of checks. A total is null if some groups could not be read. */
 export interface Overview {
+  /** The brokers that its totals lack. */
+  readonly absent?: readonly string[]
   /** Null until the first round has ended. */
   readonly checkedAt: number | null
   /** The first page of them, faults first. */

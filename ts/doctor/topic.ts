@@ -70,7 +70,7 @@ function absentMaster(topic: string, { queues, absentMs, isOverdue }: AbsentMast
   const seconds = counted(Math.round(absentMs / 1000), 'second')
   return warning(
     `the master of ${queues.brokerName}, which has topic ${topic}, has been away for ${seconds}, so ${consequence}`,
-    'start it, unless it has been retired'
+    'start it, unless it is gone for good'
   )
 }
 

@@ -289,7 +289,7 @@ describe('the status of a message', () => {
     const served = await startConsole(server.nameServerAddress)
     const position = `topic=${topic}&brokerName=${brokerName}&queueId=0&queueOffset=0`
     const page = await ask(`${served.url}/api/message/groups?${position}`).finally(() => served.close())
-    assert.deepEqual(JSON.parse(page.text), [status])
+    assert.deepEqual(JSON.parse(page.text), { groups: [status] })
   })
 })
 

@@ -268,6 +268,8 @@ export class FakeRemoting implements Remoting {
 
   setTunnelEntries(): void {}
 
+  setBrokerNames(): void {}
+
   setCloseHandler(handler: (address: string, reason: string) => void): void {
     this.closeHandler = handler
   }

@@ -181,6 +181,8 @@ pub mod request_code {
     /// Not Apache's.
     pub const CONTROLLER_SUPERSEDE: i32 = 21_007;
     /// Not Apache's.
+    pub const RETIRE_BROKER: i32 = 21_008;
+    /// Not Apache's.
     pub const GET_BROKER_READINESS: i32 = 21_010;
     /// Not Apache's.
     pub const FORWARD_FOR_CLIENT: i32 = 21_020;

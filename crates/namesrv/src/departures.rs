@@ -1,10 +1,11 @@
-//! The masters that have just left. A client that starts meanwhile learns of them with the route, so it gives keys
-//! and queues the same places as the clients that saw them leave.
+//! The masters that have left. For ten minutes a client learns of them with the route, so it gives keys and queues the
+//! same places as the clients that saw them leave. `Admin` learns of them until an operator retires them, so it does
+//! not take the other masters for all.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use rocketmq_codec::body::{AbsentMaster, QueueData, RETIRED_AFTER};
+use rocketmq_codec::body::{AbsentMaster, DepartedMaster, QueueData, RETIRED_AFTER};
 
 use crate::limits;
 
@@ -14,12 +15,13 @@ pub(crate) struct Departure {
     pub(crate) cluster: String,
     pub(crate) since: Duration,
     pub(crate) has_grpc_port: bool,
+    pub(crate) is_retired: bool,
     /// By topic, as they were when the master left.
     pub(crate) queues: HashMap<String, QueueData>,
 }
 
 impl Departure {
-    /// `None` once the master counts as retired.
+    /// `None` once the master has no place in routes.
     fn absence(&self, now: Duration) -> Option<Duration> {
         Some(now.saturating_sub(self.since)).filter(|absence| *absence < RETIRED_AFTER)
     }
@@ -49,8 +51,24 @@ impl Departures {
         }
     }
 
-    pub(crate) fn forget_retired(&mut self, now: Duration) {
-        self.0.retain(|_, departure| departure.absence(now).is_some());
+    /// The entry stays, for the clients that have seen the master themselves. So does its place in routes, because
+    /// running producers keep that until its time is up.
+    pub(crate) fn retire(&mut self, broker_name: &str) {
+        if let Some(departure) = self.0.get_mut(broker_name) {
+            departure.is_retired = true;
+        }
+    }
+
+    /// In the order of their names.
+    pub(crate) fn all(&self, topic: Option<&str>, now: Duration) -> Vec<DepartedMaster> {
+        let departed_master = |(name, departure): (&String, &Departure)| DepartedMaster {
+            absent_ms: now.saturating_sub(departure.since).as_millis() as u64,
+            broker_name: name.clone(),
+            cluster: departure.cluster.clone(),
+            is_retired: departure.is_retired,
+            lacks_topic: topic.is_some_and(|topic| !departure.queues.contains_key(topic)),
+        };
+        self.0.iter().map(departed_master).collect()
     }
 
     pub(crate) fn names(&self, now: Duration) -> Vec<String> {

@@ -35,6 +35,8 @@ use crate::{Event, NameServerConfig, limits};
 const VERSION_STRICT_JSON: i32 = 401;
 /// An extension field of 105, with which a client requests a notification when an unknown topic appears.
 const TELL_WHEN_KNOWN: &str = "tellWhenKnown";
+/// An extension field of 106, with which a client asks for the masters that have left.
+const WITH_DEPARTURES: &str = "withDepartures";
 /// Apache's hint after the remark of an unknown topic (`common/help/FAQUrl.java`).
 const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
 /// Their responses take too long for an event loop, which the name server may share with a broker.
@@ -181,15 +183,11 @@ impl NameServerService {
             request_code::UNREGISTER_BROKER => self.unregister_broker(request, out),
             request_code::QUERY_DATA_VERSION => self.query_data_version(request, out),
             request_code::BROKER_HEARTBEAT => self.broker_heartbeat(from, request, out),
-            request_code::GET_BROKER_CLUSTER_INFO => {
-                let mut info = self.tables.read().cluster_info(self.clock.running_time());
-                for (name, broker) in &mut info.broker_addr_table {
-                    self.demote_doubtful_master(name, &mut broker.broker_addrs);
-                }
-                if side == Side::Outside {
-                    self.tables.read().translate_cluster_info(&mut info)?;
-                }
-                succeed_with_json(request, out, &info)
+            request_code::GET_BROKER_CLUSTER_INFO => self.get_cluster_info(side, request, out),
+            request_code::RETIRE_BROKER => {
+                let broker_name = field(request, "brokerName")?;
+                self.tables.write().departures.retire(broker_name);
+                succeed_empty(request, out)
             }
             request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
                 enabled(self.stored.settings().enable_all_topic_list)?;
@@ -268,6 +266,24 @@ impl NameServerService {
         let strict = request.version >= VERSION_STRICT_JSON || header.accept_standard_json_only == Some(true);
         let body = if strict { json::to_vec_strict(&route) } else { json::to_vec(&route) };
         succeed_with_body(request, out, &body)
+    }
+
+    fn get_cluster_info(&self, side: Side, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+        let now = self.clock.running_time();
+        // Under one lock, or a master that returns meanwhile would be in neither list.
+        let tables = self.tables.read();
+        let mut info = tables.cluster_info(now);
+        if request.ext.get(WITH_DEPARTURES) == Some("true") {
+            info.departed_masters = tables.departures.all(request.ext.get("topic"), now);
+        }
+        drop(tables);
+        for (name, broker) in &mut info.broker_addr_table {
+            self.demote_doubtful_master(name, &mut broker.broker_addrs);
+        }
+        if side == Side::Outside {
+            self.tables.read().translate_cluster_info(&mut info)?;
+        }
+        succeed_with_json(request, out, &info)
     }
 
     /// Lists a master as a slave if it may have been replaced without this name server's knowledge, so that clients stop sending to

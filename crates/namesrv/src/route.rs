@@ -76,7 +76,7 @@ pub(crate) struct RouteTables {
     filter_servers: HashMap<BrokerAddrInfo, Vec<String>>,
     /// Topic to broker name to the mapping of a static topic.
     mappings: HashMap<String, BTreeMap<String, TopicQueueMappingInfo>>,
-    departures: Departures,
+    pub(crate) departures: Departures,
     /// Clients that wait for topics.
     pub(crate) awaited: AwaitedTopics,
 }
@@ -332,6 +332,7 @@ impl RouteTables {
             cluster: address.cluster_name.clone(),
             since: now,
             has_grpc_port: servers.any(|server| server.starts_with(GRPC_SCHEME)),
+            is_retired: false,
             queues: queues.collect(),
         };
         self.departures.left(broker_name, departure);
@@ -350,7 +351,6 @@ impl RouteTables {
 
     /// Forgets the brokers that are silent for too long and returns their connections.
     pub(crate) fn expire(&mut self, now: Duration) -> Vec<Arc<Connection>> {
-        self.departures.forget_retired(now);
         self.awaited.expire(now);
         self.forget(now, |live| live.last_update + live.timeout < now)
     }
@@ -400,12 +400,13 @@ impl RouteTables {
         })
     }
 
-    /// All clusters with their brokers (106).
+    /// All clusters with their brokers (106), without the departed masters.
     pub(crate) fn cluster_info(&self, now: Duration) -> ClusterInfo {
         ClusterInfo {
             absent_masters: self.departures.names(now),
             broker_addr_table: self.brokers.clone(),
             cluster_addr_table: self.clusters.clone(),
+            departed_masters: Vec::new(),
         }
     }
 

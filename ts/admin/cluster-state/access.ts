@@ -1,11 +1,11 @@
-import { InvalidArgumentError } from '../../errors.js'
+import { BrokerError, type ErrorReason, InvalidArgumentError } from '../../errors.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from '../requests/requests.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
-import { type StateChange, changeState, surveyState } from './state-changes.js'
+import { type Change, anyMaster, type StateChange, changeState, surveyState } from './state-changes.js'
 import type { OutdatedBroker } from './state-copies.js'
 
 /** A broker user (`remoting/protocol/body/UserInfo.java`). */
@@ -66,7 +66,13 @@ export class AccessAdmin {
   ): Promise<AccessChange> {
     if (!settings.password) throw new InvalidArgumentError('a user needs a password')
     const body = { userType: 'Normal', ...settings, username }
-    return this.#change(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where)
+    const wasMade: Change['wasMade'] = async ({ address }, refusal) => {
+      if (reasonOf(refusal) !== 'exists') return false
+      const there = { brokers: [address], signal: where.signal }
+      const present = (await this.users({ ...there, filter: username })).find(user => user.username === username)
+      return present?.userType === body.userType && (await this.hasPassword(username, body.password, there)) === true
+    }
+    return this.#change(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where, wasMade)
   }
 
   /** Changes the given settings of a user. */
@@ -76,7 +82,7 @@ export class AccessAdmin {
 
   /** Deletes a user and its policies. */
   async deleteUser(username: string, where: BrokerChoice = {}): Promise<AccessChange> {
-    return this.#change(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where)
+    return this.#change(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where, isGone)
   }
 
   /** Lists users. @param where `filter` keeps the names that contain it */
@@ -95,7 +101,7 @@ export class AccessAdmin {
    * @returns undefined if the broker cannot check passwords, like those of earlier releases of this package
    */
   async hasPassword(username: string, password: string, where: BrokerChoice = {}): Promise<boolean | undefined> {
-    const { address } = await this.#requests.anyChosen(where)
+    const { address } = await anyMaster(this.#requests, where)
     const fields = { username }
     const checked = this.#requests.call(address, RequestCode.CHECK_PASSWORD, { fields, body: { password } }, where)
     return orIfUnsupported<boolean | undefined>(
@@ -139,7 +145,7 @@ export class AccessAdmin {
       .filter(policy => policy.objects('entries').some(entry => entry.text('resource') === resource))
       .map(policy => policy.text('policyType'))
     const remove = (policyType: string | undefined): Promise<AccessChange> =>
-      this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where)
+      this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where, isGone)
     if (onlyDefaults) return remove('Default')
     for (const policyType of types.slice(0, -1)) await remove(policyType)
     return remove(types.at(-1))
@@ -172,7 +178,12 @@ export class AccessAdmin {
     return (await surveyState(this.#requests, where)).outdated()
   }
 
-  #change(code: number, request: RequestParts, where: BrokerChoice): Promise<AccessChange> {
+  #change(
+    code: number,
+    request: RequestParts,
+    where: BrokerChoice,
+    wasMade?: Change['wasMade']
+  ): Promise<AccessChange> {
     const send = ({ address }: BrokerAt, more: object = {}): Promise<RemotingCommand> =>
       this.#requests.invoke(address, code, { ...request, fields: { ...request.fields, ...more } }, where)
     const toMaster = (master: BrokerAt, fields: object, isRepeat: boolean): Promise<RemotingCommand> => {
@@ -180,7 +191,11 @@ export class AccessAdmin {
       const asMaster = master.brokerName !== master.address
       return send(master, { ...fields, ...(asMaster && { asMaster }), ...(isRepeat && { isRepeated: true }) })
     }
-    return changeState(this.#requests, { isOfUsers: true, toMaster, toReplica: replica => send(replica) }, where)
+    return changeState(
+      this.#requests,
+      { isOfUsers: true, wasMade, toMaster, toReplica: replica => send(replica) },
+      where
+    )
   }
 
   async #list(
@@ -188,7 +203,7 @@ export class AccessAdmin {
     fields: RequestParts['fields'],
     where: BrokerChoice & AdminCallOptions
   ): Promise<ResponseBody[]> {
-    const { address } = await this.#requests.anyChosen(where)
+    const { address } = await anyMaster(this.#requests, where)
     try {
       const { body } = await this.#requests.invoke(address, code, { fields: fields! }, where)
       const list = body.length === 0 ? [] : parseFastJson(body, 'the list')
@@ -198,4 +213,12 @@ export class AccessAdmin {
       throw error
     }
   }
+}
+
+function reasonOf(error: Error): ErrorReason | undefined {
+  return error instanceof BrokerError ? error.reason : undefined
+}
+
+async function isGone(_broker: BrokerAt, refusal: Error): Promise<boolean> {
+  return reasonOf(refusal) === 'notFound'
 }

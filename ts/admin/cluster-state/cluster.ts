@@ -6,7 +6,7 @@ import type { BrokerAdmin } from '../servers/brokers.js'
 import { checkSettings } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { type StateChange, changeState, stateChange, surveyState } from './state-changes.js'
+import { type StateChange, anyMaster, changeState, stateChange, surveyState } from './state-changes.js'
 import type { Difference, OutdatedBroker } from './state-copies.js'
 
 /** Selects a cluster. */
@@ -81,7 +81,7 @@ export class ClusterAdmin {
    * own. Undefined on Apache's brokers and earlier releases.
    */
   async settings(options: ClusterChoice = {}): Promise<Readonly<Record<string, string | null>> | undefined> {
-    const { address } = await this.#requests.anyChosen(options)
+    const { address } = await anyMaster(this.#requests, options)
     const request = { fields: { withSources: true } }
     const { extFields } = await this.#requests.invoke(address, RequestCode.GET_BROKER_CONFIG, request, options)
     const { ofCluster } = extFields

@@ -3,11 +3,12 @@
  * keeper, which reports who lacks it. Apache's brokers and separate brokers each have their own state, and get the
  * change one by one.
  */
-import { toError } from '../../errors.js'
+import { RocketMQError, toError } from '../../errors.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import type { AdminRequests, BrokerAt, BrokerChoice } from '../requests/requests.js'
+import { hasMaster } from '../requests/requests.js'
 import { isNativeBroker } from '../servers/runtime-info.js'
 import {
   BelowFloorError,
@@ -42,6 +43,8 @@ export interface Change {
   readonly isOfUsers?: boolean
   /** Has to be safe to repeat. `fields` belong into the header of a request that a keeper may get. */
   toMaster(master: BrokerAt, fields: object, isRepeat: boolean): Promise<RemotingCommand | void>
+  /** Whether a broker has refused the change only because an earlier call, which failed elsewhere, has made it there. */
+  readonly wasMade?: ((broker: BrokerAt, refusal: Error) => Promise<boolean>) | undefined
   /** For a replica that does not copy the change. It may be a master. */
   toReplica(replica: Replica): Promise<unknown>
 }
@@ -80,6 +83,7 @@ interface Found {
 export async function changeState(requests: AdminRequests, change: Change, where: BrokerChoice): Promise<StateChange> {
   const delivery = new Delivery(requests, change, where, await choose(requests, where))
   await delivery.followUp(await delivery.toMasters())
+  await delivery.excuseRepeats()
   return delivery.result()
 }
 
@@ -108,8 +112,10 @@ class Delivery {
     const targets = new Set(names.map(name => keepers.find(it => it.brokerNames.includes(name))?.name ?? name))
     const results = await Promise.all([...targets].map(name => this.#noting(name, this.#toMaster(name))))
     const confirmed = results.filter(result => result !== undefined)
-    if (confirmed.length === 0) throw this.#failures.values().next().value
-    return confirmed
+    if (confirmed.length > 0) return confirmed
+    // A broker that is down may lack the change, even if the others refuse it because they have it.
+    const failures = [...this.#failures.values()]
+    throw failures.find(error => error instanceof RocketMQError && error.retryable) ?? failures[0]
   }
 
   #toMaster(name: string): Promise<Confirmed> {
@@ -162,10 +168,10 @@ class Delivery {
 
   /** Notes those of a keeper's brokers that are outdated. */
   #uncopiedFollowers({ brokerNames, outdated, foreign, unreached }: Report): Replica[] {
-    const { names, registered } = this.chosen
+    const { registered } = this.chosen
     this.#outdated.push(...outdated)
     if (this.where.brokers === undefined) {
-      const missed = unreached.filter(({ brokerName }) => !names.includes(brokerName))
+      const missed = unreached.filter(({ brokerName }) => !registered.some(each => each.brokerName === brokerName))
       this.#outdated.push(...missed.map(replica => unknown(replica, new Error(UNREACHED))))
     }
     // A master that could not pass the change on gets it from the keeper.
@@ -174,12 +180,24 @@ class Delivery {
     return foreign.map(replica => ({ ...replica, isMaster: isMaster(replica) }))
   }
 
+  /** Call it once some broker has taken the change. */
+  async excuseRepeats(): Promise<void> {
+    for (const [key, error] of this.#failures) {
+      const address = this.#addressOf(key)
+      if (await this.change.wasMade?.({ brokerName: key, address }, error)) this.#failures.delete(key)
+    }
+  }
+
+  #addressOf(broker: string): string {
+    return this.chosen.masters.find(({ brokerName }) => brokerName === broker)?.address ?? broker
+  }
+
   /** @throws as {@link changeState} */
   result(): StateChange {
     const [error] = this.#failures.values()
     if (error === undefined) return stateChange(this.#outdated)
-    const addressOf = (name: string): string => this.chosen.masters.find(it => it.brokerName === name)?.address ?? name
-    const lacking = [...Array.from(this.#failures.keys(), addressOf), ...this.#outdated.map(({ address }) => address)]
+    const failed = Array.from(this.#failures.keys(), broker => this.#addressOf(broker))
+    const lacking = [...failed, ...this.#outdated.map(({ address }) => address)]
     error.message += `; the change was applied on all brokers except ${[...new Set(lacking)].join(', ')}`
     throw error
   }
@@ -193,6 +211,20 @@ class Delivery {
       return undefined
     }
   }
+}
+
+/**
+ * One of the chosen masters, a healthy one if possible, for reading the state that they all have.
+ *
+ * @throws RouteError if a broker is down that has a state of its own
+ */
+export async function anyMaster(requests: AdminRequests, where: BrokerChoice): Promise<BrokerAt> {
+  const { names, masters } = await choose(requests, where)
+  if (masters.length === names.length) return requests.instance.health.preferred(masters)[0]!
+  const found = await findKeepers(requests, masters, names, where)
+  const following = found.flatMap(({ keeper }) => keeper?.brokerNames ?? [])
+  const needed = (await requests.cluster(where)).filter(each => hasMaster(each) || !following.includes(each.brokerName))
+  return requests.instance.health.preferred(await requests.mastersAmong(needed, 'shared', where))[0]!
 }
 
 /** The keepers of the chosen brokers, and the brokers that lack their state or could not be asked. */
@@ -232,7 +264,7 @@ async function choose(requests: AdminRequests, where: BrokerChoice, isOfAllClust
     return { names: named.map(({ brokerName }) => brokerName), masters: named, registered: [] }
   const listing =
     named !== undefined || (isOfAllClusters && cluster === undefined)
-      ? requests.allBrokers(where)
+      ? requests.expected(where)
       : requests.cluster(where)
   const all = await listing
   const registered = all.flatMap(({ brokerName, brokerAddrs }) =>

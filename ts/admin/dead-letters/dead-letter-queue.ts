@@ -19,7 +19,8 @@ const LETTERS_PER_PULL = 256
 /**
  * The dead-letter queues of a group; none before its first dead letter creates the topic.
  *
- * @throws RouteError while no broker has a master, because no topic has a route then
+ * @throws RouteError while a broker with dead letters of the group is absent, and while no broker has a master, because
+ *   no topic has a route then
  */
 export async function deadLetterQueuesOf(
   requests: AdminRequests,
@@ -28,7 +29,7 @@ export async function deadLetterQueuesOf(
 ): Promise<MessageQueue[]> {
   const topic = deadLetterTopicOf(group)
   checkTopic(topic)
-  const route = await requests.instance.nameServerApi.getTopicRoute(topic, requests.limits(options))
+  const route = await requests.listedRoute(topic, options)
   if (route === undefined) {
     const brokers = await unlessRefused(requests.allBrokers(options))
     if (brokers?.some(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID)) === false) {

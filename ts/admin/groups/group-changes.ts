@@ -1,4 +1,6 @@
 /** The requests that create and change groups, with the checks that brokers leave to the client. */
+import { isDeepStrictEqual } from 'node:util'
+import type { ResponseBody } from '../requests/response-body.js'
 import { NotSupportedError } from '../../errors.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { GroupLimitSettings } from './group-limit-settings.js'
@@ -67,6 +69,15 @@ function bodyOf({ name, settings }: NewGroup): object {
   // Apache's SDKs keep the order of a lite topic only in an orderly group.
   const lite = settings.liteParent !== undefined && { consumeMessageOrderly: true }
   return { ...GROUP_DEFAULTS, ...lite, ...fieldChanges(settings), attributes, groupName: name }
+}
+
+/** Whether a group on a broker has the settings that it is to get. */
+export function isAsWanted(present: ResponseBody, { name, settings }: NewGroup): boolean {
+  const attributes = present.textEntries('attributes')
+  return (
+    Object.entries(fieldChanges(settings)).every(([key, value]) => isDeepStrictEqual(present.members[key], value)) &&
+    Object.entries(attributeChanges(name, settings)).every(([change, value]) => attributes[change.slice(1)] === value)
+  )
 }
 
 /** The settings for a broker that cannot keep declared topics. */

@@ -8,6 +8,7 @@ import {
   checkSupported,
   createGroup,
   fieldChanges,
+  isAsWanted,
   newGroup,
   putGroup,
   withoutTopics
@@ -78,10 +79,11 @@ export class GroupAdmin {
 
   /**
    * Creates a group on the selected brokers. It gets every message that is sent from now on, however late its first
-   * member starts. On Apache's broker that holds for its `topics`.
+   * member starts. On Apache's broker that holds for its `topics`. If only some of the brokers have the group, and with
+   * these settings, it completes that creation.
    *
-   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the group exists on one of
-   *   the brokers; nothing is changed
+   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the group
+   *   exists on all of the brokers, or on one with other settings; nothing is changed
    * @throws RouteError on Apache's broker if one of `topics` does not exist
    * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
    * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group while a node runs an
@@ -95,14 +97,17 @@ export class GroupAdmin {
     const wanted = newGroup(group, settings)
     const brokers = await this.#requests.chosen(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
-    const taken = brokers.find((_broker, at) => present[at] !== undefined)
+    const lacking = brokers.filter((_broker, at) => present[at] === undefined)
+    const taken = brokers.find(
+      (_broker, at) => present[at] && (lacking.length === 0 || !isAsWanted(present[at], wanted))
+    )
     if (taken !== undefined) {
       throw new InvalidArgumentError(
         `broker ${taken.brokerName} already has a group ${group}; use update() to change it`,
         { reason: 'exists' }
       )
     }
-    await createGroup(this.#requests, wanted, brokers, where)
+    await createGroup(this.#requests, wanted, lacking, where)
   }
 
   /**
@@ -150,7 +155,8 @@ export class GroupAdmin {
   }
 
   /**
-   * Deletes a group. Unless `brokers` is given, its retry topic and dead letters are deleted too.
+   * Deletes a group. Unless `brokers` is given, its retry topic and dead letters are deleted too. If it fails, a part
+   * may have been deleted; repeat it.
    *
    * @param options `offsets` also deletes its committed offsets, and on this package's broker its POP retries. Without it,
    * Apache's 5.5 broker at once creates the group again with default settings, unless `autoCreateSubscriptionGroup` is off.
@@ -158,40 +164,50 @@ export class GroupAdmin {
    */
   async delete(group: string, options: BrokerChoice & { readonly offsets?: boolean } = {}): Promise<void> {
     const brokers = await this.#requests.chosen(options)
-    const fields = { groupName: checkedGroup(group), cleanOffset: options.offsets ?? false }
+    checkedGroup(group)
     // A finder's request for the current settings would bring back a group that another caller has just deleted.
     const finder = (options as FindOptions)[GROUP_FINDER]
     const present = await Promise.all(
       brokers.map(({ address }) => finder?.find(group, address, options) ?? this.#find(group, address, options))
     )
-    if (present.every(each => each === undefined)) {
-      throw new RouteError(`${brokers.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
-        reason: 'notFound'
-      })
-    }
+    const hasGroup = present.some(each => each !== undefined)
+    // Also where it is missing, because only a deletion waits until the replicas have confirmed that. But the offsets
+    // that an earlier deletion has kept stay.
+    const fields = { groupName: group, cleanOffset: hasGroup && options.offsets === true }
     await Promise.all(
       brokers.map(broker =>
         this.#requests.invokeMaster(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
       )
     )
     this.#seen.delete(group)
-    if (options.brokers !== undefined) return
-    // The group is gone, so the call cannot be repeated. One failure must therefore not keep the other topics.
+    const hadTopics = options.brokers === undefined && (await this.#deleteTopicsOf(group, options))
+    if (hasGroup || hadTopics) return
+    throw new RouteError(`${brokers.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
+      reason: 'notFound'
+    })
+  }
+
+  /** @returns whether the group had one */
+  async #deleteTopicsOf(group: string, { cluster, signal }: BrokerChoice): Promise<boolean> {
     const failures: unknown[] = []
+    let hadTopics = false
     for (const topic of [retryTopicOf(group), deadLetterTopicOf(group), REPLAY_LOG_PREFIX + group]) {
       try {
-        await this.#topics.delete(topic, {
-          signal: options.signal,
-          ...(options.cluster && { cluster: options.cluster })
-        })
+        // Most groups lack some of them, and the caller may have no permission for those.
+        await this.#topics.route(topic, { signal })
+        await this.#topics.delete(topic, { signal, cluster })
+        hadTopics = true
       } catch (error) {
         // Group `a_b` shares its retry topic with the POP retries of group `a` on topic `b`, which stay.
         if (hasResponseCode(error, ResponseCode.ILLEGAL_OPERATION)) continue
         // The topic does not exist, or cannot because its name would be too long.
-        if (!(error instanceof RouteError || error instanceof InvalidArgumentError)) failures.push(error)
+        const isMissing =
+          error instanceof RouteError ? error.reason === 'notFound' : error instanceof InvalidArgumentError
+        if (!isMissing) failures.push(error)
       }
     }
     if (failures.length > 0) throw failures[0]
+    return hadTopics
   }
 
   /** The connected members; undefined if there are none. */

@@ -73,13 +73,12 @@ async function isDeleted(
   options: AdminCallOptions
 ): Promise<boolean> {
   const limits = requests.limits(options)
-  const routeOf = (topic: string) => requests.instance.nameServerApi.getTopicRoute(topic, limits)
   const deadlineMs = timers.now() + limits.timeoutMs
   // The topic is looked up once more after its broker was seen, which may have registered in between.
   for (let isBrokerListed = false; ;) {
-    for (const name of names) if ((await routeOf(name)) !== undefined) return false
+    for (const name of names) if ((await requests.place(name, options)).brokers.length > 0) return false
     if (isBrokerListed || timers.now() >= deadlineMs) return true
-    const route = await routeOf(letter.storedTopic)
+    const route = await requests.instance.nameServerApi.getTopicRoute(letter.storedTopic, limits)
     isBrokerListed = route !== undefined && hasMaster(route, letter.brokerName)
     if (!isBrokerListed) await pause(RETRY_INTERVAL_MS)
   }

@@ -18,13 +18,23 @@ import { type Operation, RequestCode, ResponseCode } from '../../remoting/reques
 import type { ExtField, RemotingCommand } from '../../remoting/types.js'
 import { parseBody } from '../../route/fast-json.js'
 import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js'
-import { MASTER_ID, PermName, parseClusterInfo } from '../../route/topic-route-data.js'
+import { MASTER_ID, PermName, byBrokerName } from '../../route/topic-route-data.js'
 import { retryTopicOf } from '../../message/topics.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { capabilitiesOf } from '../../remoting/capabilities.js'
 import { isAnsweredByConsumer } from '../../remoting/old-servers.js'
 import { whileMasterMoves } from './moving-master.js'
 import { ResponseBody } from './response-body.js'
+import {
+  AbsentBrokerError,
+  type Attendance,
+  Roster,
+  errorFor,
+  isRegistered,
+  requireAll,
+  withoutReplicas
+} from './roster.js'
+import { pause, timers } from '../../timers.js'
 import type { RuntimeInfo } from '../servers/runtime-info.js'
 import { isLogical, realBroker } from '../../route/logical-queues.js'
 
@@ -73,6 +83,15 @@ export type Sent<Body> = Body extends object
 /** A member of {@link Operation}. */
 export type AnyOperation = (typeof Operation)[keyof typeof Operation]
 
+/** A topic's route, and all brokers that have the topic. An absent one has no addresses, and is not in the route. */
+export interface Placement {
+  readonly route: TopicRouteData | undefined
+  readonly brokers: readonly BrokerData[]
+  /** All registered brokers, also those without the topic. A proxy lists none. */
+  readonly registered: readonly BrokerData[]
+}
+
+const ROUTE_POLL_MS = 50
 const ADDRESS = /^[^\s;,/@]+:\d{1,5}$/
 
 /** Finds brokers and sends requests for the parts of `Admin`. */
@@ -81,6 +100,7 @@ export class AdminRequests {
   readonly report: ErrorReporter
   readonly #running: () => ClientInstance
   readonly #timeoutMs: number
+  readonly #roster = new Roster()
   /** The version in the last response of each server, by address. */
   readonly #versions = new Map<string, number>()
 
@@ -210,11 +230,47 @@ export class AdminRequests {
     return this.instance.nameServerApi.nameServers.addresses
   }
 
-  /** All brokers, with the addresses of masters and slaves. */
+  /** The registered brokers, and the absent ones. @param topic leaves out absent ones that did not have it */
+  async attendance(options: AdminCallOptions, topic?: string): Promise<Attendance> {
+    const fields = { withDepartures: 'true', ...(topic !== undefined && { topic }) }
+    const { body } = await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, fields, options)
+    const attendance = this.#roster.take(body)
+    const names = attendance.registered.flatMap(({ brokerName, brokerAddrs }) =>
+      Array.from(brokerAddrs.values(), address => [address, brokerName] as const)
+    )
+    this.instance.remoting.setBrokerNames(new Map(names))
+    return attendance
+  }
+
+  /** Stops counting a broker as absent only because this client has seen it. */
+  forgetBroker(brokerName: string): void {
+    this.#roster.forget(brokerName)
+  }
+
+  /** The registered brokers, with the addresses of masters and slaves. An answer needs {@link expected} instead. */
   async allBrokers(options: AdminCallOptions): Promise<BrokerData[]> {
-    const lookUp = async (): Promise<BrokerData[]> =>
-      parseClusterInfo((await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
-    return this.instance.masters.withMasters(lookUp, brokers => brokers, this.limits(options))
+    return (await this.expected(options)).filter(isRegistered)
+  }
+
+  /** The brokers of all clusters, sorted by name. An absent one has no addresses. */
+  async expected(options: AdminCallOptions): Promise<BrokerData[]> {
+    const { registered, absent } = await this.instance.masters.withMasters(
+      () => this.attendance(options),
+      found => found.registered,
+      this.limits(options)
+    )
+    return [...registered, ...absent.map(withoutReplicas)].sort(byBrokerName)
+  }
+
+  /** The brokers of a cluster or of all, with or without a master. @throws RouteError if one is absent */
+  async everyBroker(
+    options: AdminCallOptions & { readonly cluster?: string | undefined }
+  ): Promise<readonly BrokerData[]> {
+    const brokers = await this.expected(options)
+    return this.#require(
+      brokers.filter(({ cluster }) => cluster === (options.cluster ?? cluster)),
+      isRegistered
+    )
   }
 
   /**
@@ -224,23 +280,25 @@ export class AdminRequests {
    */
   async chosen(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return Promise.all(choice.brokers.map(broker => this.broker(broker, choice)))
-    return this.#masters(await this.cluster(choice), reach, choice)
+    return this.mastersAmong(await this.cluster(choice), reach, choice)
   }
 
-  /** One of the selected brokers, a healthy one if possible, for what they all know. @throws as {@link chosen} */
-  async anyChosen(choice: BrokerChoice): Promise<BrokerAt> {
-    const brokers = await this.chosen(choice, 'shared')
-    return this.instance.health.preferred(brokers)[0]!
-  }
-
-  async #masters(brokers: readonly BrokerData[], reach: Reach, options: AdminCallOptions): Promise<BrokerAt[]> {
-    const led = brokers.filter(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID)).map(requireMaster)
-    if (reach === 'each' || led.length === 0 || led.length === brokers.length) return brokers.map(requireMaster)
+  /** The masters of these brokers. @throws RouteError if one that the call needs has none */
+  async mastersAmong(brokers: readonly BrokerData[], reach: Reach, options: AdminCallOptions): Promise<BrokerAt[]> {
+    const led = brokers.filter(hasMaster)
+    const mayBeCovered = reach === 'shared' && led.length < brokers.length
     // A broker that does not respond shares nothing, and the missing master is the error to report.
-    const sharing = await Promise.all(led.map(({ address }) => this.replicaGroupsOf(address, options).catch(() => [])))
-    const isCovered = ({ brokerName, brokerAddrs }: BrokerData): boolean =>
-      !brokerAddrs.has(MASTER_ID) && sharing.flat().includes(brokerName)
-    return brokers.filter(broker => !isCovered(broker)).map(requireMaster)
+    const sharing = await Promise.all(
+      (mayBeCovered ? led : []).map(broker => this.replicaGroupsOf(masterOf(broker).address, options).catch(() => []))
+    )
+    const needed = brokers.filter(broker => hasMaster(broker) || !sharing.flat().includes(broker.brokerName))
+    return this.#require(needed, hasMaster).map(masterOf)
+  }
+
+  #require(needed: readonly BrokerData[], canServe: (broker: BrokerData) => boolean): readonly BrokerData[] {
+    return requireAll(needed, canServe, broker =>
+      anyOf(broker).some(({ address }) => this.instance.health.isSick(address))
+    )
   }
 
   /** A broker's runtime information. */
@@ -254,10 +312,12 @@ export class AdminRequests {
     return (await this.runtimeOf(address, options)).replicaGroups?.split(';') ?? []
   }
 
-  /** The brokers of the chosen cluster, also those without a master. @throws as {@link chosen} */
+  /** The brokers of the chosen cluster, also those that are absent or have no master. @throws as {@link chosen} */
   async cluster(choice: BrokerChoice): Promise<BrokerData[]> {
-    const brokers = await this.allBrokers(choice)
-    const clusters = [...new Set(brokers.map(({ cluster }) => cluster))]
+    const brokers = await this.expected(choice)
+    // The last broker of another cluster may have left for good, which must not make every call ambiguous.
+    const telling = brokers.some(isRegistered) ? brokers.filter(isRegistered) : brokers
+    const clusters = [...new Set(telling.map(({ cluster }) => cluster))]
     const { cluster = clusters[0] } = choice
     if (choice.cluster === undefined && clusters.length > 1) {
       throw new InvalidArgumentError(`there are several clusters (${clusters.join(', ')}); name one of them`)
@@ -273,7 +333,7 @@ export class AdminRequests {
   /** The selected brokers, or the masters of all clusters. @throws as {@link chosen} */
   async chosenOrAll(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
     if (isChosen(choice)) return this.chosen(choice, reach)
-    return this.#masters(await this.allBrokers(choice), reach, choice)
+    return this.mastersAmong(await this.expected(choice), reach, choice)
   }
 
   /**
@@ -282,10 +342,8 @@ export class AdminRequests {
    */
   async chosenForListing(choice: BrokerChoice): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return this.chosen(choice)
-    const brokers = await (choice.cluster === undefined ? this.allBrokers(choice) : this.cluster(choice))
-    return brokers.some(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID))
-      ? brokers.flatMap(anyOf)
-      : brokers.map(requireMaster)
+    const brokers = await (choice.cluster === undefined ? this.expected(choice) : this.cluster(choice))
+    return this.#require(brokers, brokers.some(hasMaster) ? isRegistered : hasMaster).flatMap(anyOf)
   }
 
   /**
@@ -297,50 +355,125 @@ export class AdminRequests {
     if (typeof given !== 'string')
       throw new InvalidArgumentError(`a broker must be its name or address, not ${quoted(given)}`)
     if (ADDRESS.test(given)) return { brokerName: given, address: given }
-    const brokers = await this.allBrokers(options)
+    const brokers = await this.expected(options)
     const found = brokers.find(each => each.brokerName === given)
-    if (found !== undefined) return requireMaster(found)
+    if (found !== undefined) return masterOf(found)
     throw new RouteError(
-      `no master of a broker ${quoted(given)} is registered; registered brokers: ${brokers.map(each => each.brokerName).join(', ') || 'none'}`,
+      `no master of a broker ${quoted(given)} is registered; registered brokers: ${
+        brokers
+          .filter(isRegistered)
+          .map(each => each.brokerName)
+          .join(', ') || 'none'
+      }`,
       { clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION }
     )
   }
 
-  /** @throws RouteError when no name server knows the topic */
+  /** @throws RouteError if the topic does not exist, or a broker that has it is absent */
   async route(topic: string, options: AdminCallOptions): Promise<TopicRouteData> {
-    const route = await this.instance.fetchRouteWithMasters(topic, this.limits(options))
-    if (route !== undefined) return route
-    throw new RouteError(`topic ${excerpt(topic)} does not exist: the name servers have no route for it`, {
-      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
-      reason: 'notFound'
-    })
+    return this.#wholeRoute(await this.#placeExisting(topic, options))!
   }
 
   /**
-   * One address of each broker of a topic, a slave's while the master is down: for requests about connected clients.
-   * Sick ones come last, because the first response is often enough.
+   * As {@link route}, and undefined if the name servers have none. It asks no broker, so it may miss a topic that has
+   * just been created.
+   */
+  async listedRoute(topic: string, options: AdminCallOptions): Promise<TopicRouteData | undefined> {
+    return this.#wholeRoute(await this.place(topic, options))
+  }
+
+  #wholeRoute({ route, brokers }: Placement): TopicRouteData | undefined {
+    const asked = new Set(this.#require(brokers, isRegistered).map(({ brokerName }) => brokerName))
+    const isAsked = ({ brokerName }: { brokerName: string }): boolean => asked.has(brokerName)
+    return (
+      route && {
+        ...route,
+        brokerDatas: route.brokerDatas.filter(isAsked),
+        queueDatas: route.queueDatas.filter(isAsked)
+      }
+    )
+  }
+
+  /** Where the name servers say that a topic is. It requires no broker to be there. */
+  async place(topic: string, options: AdminCallOptions): Promise<Placement> {
+    // In this order: a broker that returns in between is in the route, and our route tells of one that leaves.
+    const [attendance, route] = await Promise.all([
+      unlessRefused(this.attendance(options, topic)),
+      this.instance.fetchRouteWithMasters(topic, this.limits(options))
+    ])
+    const { registered = [], absent = [], retired, onlySeen } = attendance ?? {}
+    const brokers = new Map(route?.brokerDatas.map(broker => [broker.brokerName, broker]))
+    const clusters = new Set(route?.brokerDatas.map(({ cluster }) => cluster))
+    for (const broker of absent) {
+      // Name servers often serve many clusters, and few topics span them.
+      const isElsewhere = route !== undefined && onlySeen!.has(broker.brokerName) && !clusters.has(broker.cluster)
+      if (!isElsewhere) brokers.getOrInsert(broker.brokerName, withoutReplicas(broker))
+    }
+    for (const { brokerName } of route?.absent?.map(({ queues }) => queues) ?? [])
+      if (!retired?.has(brokerName)) brokers.getOrInsert(brokerName, withoutReplicas({ brokerName, cluster: '' }))
+    // With `enableSlaveActingMaster` a route lists a slave as the master of read-only queues. The cluster information
+    // has the real ids (`namesrv/routeinfo/RouteInfoManager.java#pickupTopicRouteData`).
+    const mayBeActing = route?.queueDatas.some(({ perm }) => (perm & PermName.WRITE) === 0) === true
+    for (const broker of mayBeActing ? registered : [])
+      if (route!.brokerDatas.some(each => each.brokerName === broker.brokerName)) brokers.set(broker.brokerName, broker)
+    return { route, brokers: [...brokers.values()].sort(byBrokerName), registered }
+  }
+
+  /**
+   * Routes follow the brokers with a delay, so a topic is missing only if the masters say so too.
+   *
+   * @returns at least one broker. Without a route, all of them are absent
+   */
+  async #placeExisting(topic: string, options: AdminCallOptions): Promise<Placement> {
+    const deadlineMs = timers.now() + this.#timeoutMs
+    for (;;) {
+      const placement = await this.place(topic, options)
+      if (placement.brokers.length > 0) return placement
+      const masters = this.#require(placement.registered.filter(hasMaster), hasMaster).map(masterOf)
+      const request = { fields: { topic } }
+      const configs = await Promise.all(
+        masters.map(({ address }) =>
+          unlessRefused(this.invoke(address, RequestCode.GET_TOPIC_CONFIG, request, options))
+        )
+      )
+      const having = masters.find((_master, at) => configs[at] !== undefined)
+      if (having === undefined) throw noSuchTopic(topic)
+      if (timers.now() >= deadlineMs) {
+        throw new RouteError(
+          `broker ${having.brokerName} has topic ${topic}, but the name servers have no route for it yet; try again, or run rocketmq-native doctor`
+        )
+      }
+      await pause(ROUTE_POLL_MS)
+    }
+  }
+
+  /**
+   * One address of each running broker of a topic, a slave's while the master is down: for requests about connected
+   * clients, of which an absent broker has none. Sick ones come last, because the first response is often enough.
    */
   async brokersOf(topic: string, options: AdminCallOptions): Promise<BrokerAt[]> {
-    return this.#healthyFirst((await this.route(topic, options)).brokerDatas)
+    return this.#healthyFirst((await this.#placeExisting(topic, options)).brokers)
   }
 
   #healthyFirst(brokers: readonly BrokerData[]): BrokerAt[] {
-    const all = brokers.flatMap(anyOf)
+    const running = brokers.some(isRegistered) ? brokers.filter(isRegistered) : brokers
+    const all = this.#require(running, isRegistered).flatMap(anyOf)
     return [...new Set([...this.instance.health.preferred(all), ...all])]
   }
 
   /** The masters of a topic: for changes and offsets. @throws RouteError when the topic is unknown, or a master is down */
   async mastersOf(topic: string, options: AdminCallOptions, reach: Reach = 'each'): Promise<BrokerAt[]> {
-    return this.#masters(await this.#brokersIn(await this.route(topic, options), options), reach, options)
+    return this.mastersAmong((await this.#placeExisting(topic, options)).brokers, reach, options)
   }
 
   /** The address of a queue's master. It is not cached: after a failover the old address is a slave's. @throws RouteError */
   async masterAddress(queue: MessageQueue, options: AdminCallOptions): Promise<string> {
-    const route = await this.route(queue.topic, options)
+    const { route, brokers } = await this.#placeExisting(queue.topic, options)
+    if (route === undefined) throw errorFor(brokers)
     const name = isLogical(queue.brokerName) ? realBroker(route.logicalQueues, queue) : queue.brokerName
-    const broker = (await this.#brokersIn(route, options)).find(({ brokerName }) => brokerName === name)
+    const broker = brokers.find(({ brokerName }) => brokerName === name)
     if (broker === undefined) throw this.instance.brokerNotExist(name)
-    return requireMaster(broker).address
+    return masterOf(broker).address
   }
 
   /** As {@link brokersOf}, for the brokers that a group has used. */
@@ -354,27 +487,22 @@ export class AdminRequests {
 
   /** As {@link mastersOf}, for the brokers that a group has used. */
   async mastersOfGroup(group: string, options: AdminCallOptions): Promise<BrokerAt[]> {
-    return (await this.#usedBy(group, options)).map(requireMaster)
+    return this.mastersAmong(await this.#usedBy(group, options), 'each', options)
   }
 
-  /** The brokers with the group's retry topic; all if it has none. */
+  /** The brokers with the group's retry topic; all if no running broker has it. */
   async #usedBy(group: string, options: AdminCallOptions): Promise<readonly BrokerData[]> {
-    const route = await this.instance.fetchRouteWithMasters(retryTopicOf(group), this.limits(options))
-    return route === undefined ? this.allBrokers(options) : this.#brokersIn(route, options)
+    const { route, brokers } = await this.place(retryTopicOf(group), options)
+    return route === undefined ? this.expected(options) : brokers
   }
+}
 
-  /**
-   * With `enableSlaveActingMaster` a route lists a slave as the master of read-only queues. The cluster information has the
-   * real ids (`namesrv/routeinfo/RouteInfoManager.java#pickupTopicRouteData`).
-   */
-  async #brokersIn(
-    { brokerDatas, queueDatas }: TopicRouteData,
-    options: AdminCallOptions
-  ): Promise<readonly BrokerData[]> {
-    if (queueDatas.every(({ perm }) => (perm & PermName.WRITE) !== 0)) return brokerDatas
-    const registered = await orIfUnsupported(this.allBrokers(options), async () => [])
-    return brokerDatas.map(data => registered.find(({ brokerName }) => brokerName === data.brokerName) ?? data)
-  }
+/** The error for a topic that no broker has. */
+export function noSuchTopic(topic: string): RouteError {
+  return new RouteError(`topic ${excerpt(topic)} does not exist: the name servers have no route for it`, {
+    clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
+    reason: 'notFound'
+  })
 }
 
 /** The result of a request, or that of `fallback` if the server does not know the request. */
@@ -392,6 +520,7 @@ export async function unlessRefused<T>(request: Promise<T>): Promise<T | undefin
   try {
     return await request
   } catch (error) {
+    if (error instanceof AbsentBrokerError) throw error
     if ([BrokerError, NotSupportedError, ProtocolError, RouteError].some(kind => error instanceof kind))
       return undefined
     throw error
@@ -422,16 +551,17 @@ async function supported(who: string, response: Promise<RemotingCommand>): Promi
   }
 }
 
-function requireMaster({ brokerName, brokerAddrs }: BrokerData): BrokerAt {
-  const address = brokerAddrs.get(MASTER_ID)
-  if (address !== undefined) return { brokerName, address }
-  throw new RouteError(
-    `broker ${brokerName} has no master, and its slave may be out of date: start the master, or choose other brokers`,
-    { clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION }
-  )
+export function hasMaster({ brokerAddrs }: BrokerData): boolean {
+  return brokerAddrs.has(MASTER_ID)
+}
+
+function masterOf(broker: BrokerData): BrokerAt {
+  const address = broker.brokerAddrs.get(MASTER_ID)
+  if (address === undefined) throw errorFor([broker])
+  return { brokerName: broker.brokerName, address }
 }
 
 function anyOf(data: BrokerData): BrokerAt[] {
-  if (data.brokerAddrs.has(MASTER_ID)) return [requireMaster(data)]
+  if (hasMaster(data)) return [masterOf(data)]
   return Array.from(data.brokerAddrs.values(), address => ({ brokerName: data.brokerName, address })).slice(0, 1)
 }

@@ -8,7 +8,8 @@ import { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts, Sent } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
-import { hasTopic } from '../topics/broker-topics.js'
+import { isRegistered, requireAll } from '../requests/roster.js'
+import { findConfig } from '../topics/broker-topics.js'
 import type { Schedule, ScheduleInfo, ScheduleSettings, TopicScheduleSettings } from './schedule-settings.js'
 import { decodeInfo, decodeMessage, encodeSettings } from './schedule-settings.js'
 
@@ -106,7 +107,7 @@ export class ScheduleAdmin {
     const isRouteBehind = async (): Promise<boolean> =>
       newLiteTopic === undefined &&
       !route?.brokerDatas.some(({ brokerName }) => brokerName === owner.brokerName) &&
-      (await hasTopic(this.#requests, topic, owner.address, options))
+      (await findConfig(this.#requests, topic, owner.address, options)) !== undefined
     // The broker would create the topic, and the added queues would move its ordering keys.
     if (having !== undefined && !having.includes(firesOn) && !(await isRouteBehind())) {
       throw new NotSupportedError(
@@ -202,7 +203,9 @@ export class ScheduleAdmin {
   }
 
   async #survey(code: Query, request: RequestParts, { cluster, signal }: ScheduleCallOptions): Promise<Survey> {
-    const masters = await this.#requests.chosen({ cluster, signal })
+    const needed = await this.#requests.cluster({ cluster, signal })
+    const running = needed.some(isRegistered) ? needed.filter(isRegistered) : needed
+    const masters = await this.#requests.mastersAmong(running, 'each', { signal })
     masters.sort((a, b) => compareText(a.brokerName, b.brokerName))
     const found = await Promise.all(
       masters.map(broker =>
@@ -210,7 +213,10 @@ export class ScheduleAdmin {
       )
     )
     const brokers = masters.filter((_broker, at) => found[at] !== undefined)
-    if (brokers.length > 0) return { brokers, entries: found.flatMap(entries => entries ?? []) }
+    const entries = found.flatMap(each => each ?? [])
+    // One entry tells all about its schedule. But a broker that was added later has none, so a list may lack some.
+    if (code === RequestCode.LIST_SCHEDULES || entries.length === 0) requireAll(needed, isRegistered)
+    if (brokers.length > 0) return { brokers, entries }
     throw new NotSupportedError(
       `broker ${masters[0]?.brokerName} is Apache's or an earlier release, and has no schedules; send delayed messages instead`
     )

@@ -1,5 +1,5 @@
 import type Long from 'long'
-import { InvalidArgumentError } from '../../errors.js'
+import { InvalidArgumentError, RouteError, quoted } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
@@ -10,6 +10,8 @@ import type { GroupLag } from '../groups/lag.js'
 import { inspectBacklog, parseLag } from '../groups/lag.js'
 import { changeSettings, parseProperties } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
+import { orIfUnsupported } from '../requests/requests.js'
+import type { AbsentBroker } from '../requests/roster.js'
 
 /** Changes settings of all replicas of a broker. */
 type UpdateReplicas = (
@@ -84,9 +86,44 @@ export class BrokerAdmin {
     this.#updateReplicas = updateReplicas
   }
 
-  /** All registered brokers with their clusters and addresses, sorted by name. */
+  /** All registered brokers with their clusters and addresses, sorted by name. See also {@link absent}. */
   list(options: AdminCallOptions = {}): Promise<BrokerData[]> {
     return this.#requests.allBrokers(options)
+  }
+
+  /**
+   * The brokers that have stopped or are cut off, sorted by name. Calls that need one of them reject with a RouteError.
+   * This package's name server remembers them until they return or are retired. Apache's remembers none, so there this
+   * client knows only those that it has seen, for 10 minutes after it has missed them.
+   */
+  async absent(options: AdminCallOptions = {}): Promise<AbsentBroker[]> {
+    return (await this.#requests.attendance(options)).absent
+  }
+
+  /**
+   * Goes on without an absent broker that is gone for good. If it registers again it counts again, and lacks the changes
+   * that were made meanwhile.
+   *
+   * @throws InvalidArgumentError if it is registered, RouteError if no such broker is known
+   */
+  async retire(brokerName: string, options: AdminCallOptions = {}): Promise<void> {
+    const { registered, absent, retired } = await this.#requests.attendance(options)
+    if (registered.some(broker => broker.brokerName === brokerName))
+      throw new InvalidArgumentError(`broker ${brokerName} is registered; stop all its replicas before you retire it`)
+    const names = absent.map(broker => broker.brokerName)
+    if (!names.includes(brokerName) && !retired.has(brokerName)) {
+      throw new RouteError(`no broker ${quoted(brokerName)} is absent; absent brokers: ${names.join(', ') || 'none'}`, {
+        reason: 'notFound'
+      })
+    }
+    const tell = (address: string): Promise<unknown> =>
+      orIfUnsupported<unknown>(
+        this.#requests.invoke(address, RequestCode.RETIRE_BROKER, { fields: { brokerName } }, options),
+        // A name server that does not know the request remembers no broker either.
+        async () => undefined
+      )
+    await Promise.all(this.#requests.nameServers.map(tell))
+    this.#requests.forgetBroker(brokerName)
   }
 
   /** A broker's runtime information, as strings: `brokerVersionDesc`, `bootTimestamp`, `putTps`, `commitLogDiskRatio` and more. */

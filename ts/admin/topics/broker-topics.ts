@@ -43,18 +43,17 @@ export function readConfig(
   )
 }
 
-/** Whether a broker has a topic. */
-export async function hasTopic(
+/** As {@link readConfig}, and undefined if the broker does not have the topic. */
+export async function findConfig(
   requests: AdminRequests,
   topic: string,
   address: string,
   options: AdminCallOptions
-): Promise<boolean> {
+): Promise<TopicConfig | undefined> {
   try {
-    await readConfig(requests, topic, address, options)
-    return true
+    return await readConfig(requests, topic, address, options)
   } catch (error) {
-    if (hasResponseCode(error, ResponseCode.TOPIC_NOT_EXIST)) return false
+    if (hasResponseCode(error, ResponseCode.TOPIC_NOT_EXIST)) return undefined
     throw error
   }
 }

@@ -145,6 +145,15 @@ export function wantedConfig(present: TopicConfig, settings: TopicSettings): Wan
   return { ...wanted, attributes: changes }
 }
 
+/** Whether a topic has all the settings that it is to get. */
+export function isAsWanted(present: TopicConfig, { attributes = {}, ...wanted }: WantedConfig): boolean {
+  const fields = ['readQueueNums', 'writeQueueNums', 'perm', 'order'] as const
+  return (
+    fields.every(name => present[name] === wanted[name]) &&
+    Object.entries(attributes).every(([key, value]) => present.attributes[key] === value)
+  )
+}
+
 function liteExpirationMinutes(present: TopicConfig, changes: TopicSettings['attributes'], ms: number | null): string {
   if ({ ...present.attributes, ...changes }['message.type'] !== 'LITE')
     throw new InvalidArgumentError(`topic ${present.topic} has no lite topics to expire: its message.type is not LITE`)

@@ -10,16 +10,16 @@ import { MASTER_ID } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { NameServerAdmin } from '../servers/name-servers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from '../requests/requests.js'
-import { isChosen } from '../requests/requests.js'
+import { isChosen, noSuchTopic, unlessRefused } from '../requests/requests.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
-import { hasTopic, readConfig, readConfigs } from './broker-topics.js'
+import { findConfig, readConfig, readConfigs } from './broker-topics.js'
 import { type QueueChangeOptions, checkKeysMayMove, readGroupsOf } from './key-order.js'
 import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js'
 import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import { copyableAttributes, withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, wantedConfig } from './topic-settings.js'
+import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, isAsWanted, wantedConfig } from './topic-settings.js'
 import { reportUnreached } from './unreached-name-servers.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../../message/topics.js'
 
@@ -69,6 +69,7 @@ export class TopicAdmin {
    * The sorted names of all topics.
    *
    * @param options `all` includes retry, dead-letter and system topics; `cluster` limits the list to one cluster
+   * @throws RouteError while a broker is absent
    */
   async list(
     options: AdminCallOptions & { readonly cluster?: string | undefined; readonly all?: boolean } = {}
@@ -78,7 +79,9 @@ export class TopicAdmin {
       cluster === undefined
         ? this.#requests.invokeNameServer(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, {}, options)
         : this.#requests.invokeNameServer(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster }, options),
-      all ? undefined : this.#requests.invokeNameServer(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS, {}, options)
+      all ? undefined : this.#requests.invokeNameServer(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS, {}, options),
+      // The name servers list only the topics of running brokers.
+      unlessRefused(this.#requests.everyBroker(options))
     ])
     // Each cluster and broker has a topic named after it, and each cluster has a reply topic.
     const places = system === undefined ? [] : ResponseBody.parse('the topic list', system.body).texts('topicList')
@@ -87,7 +90,7 @@ export class TopicAdmin {
     return [...names].filter(name => all || (!hidden.has(name) && isOfUser(name))).sort(compareText)
   }
 
-  /** The route of a topic: its queues and brokers. @throws RouteError if the topic does not exist */
+  /** The route of a topic: its queues and brokers. @throws RouteError if it does not exist, or one of its brokers is absent */
   route(topic: string, options: AdminCallOptions = {}): Promise<TopicRouteData> {
     checkTopic(topic)
     return this.#requests.route(topic, options)
@@ -141,28 +144,34 @@ export class TopicAdmin {
 
   /**
    * Creates a topic on the selected brokers. It accepts what {@link config} returns, also for another topic. It
-   * leaves out the broker's notes about that topic's messages, such as the attribute `retry.topics`.
+   * leaves out the broker's notes about that topic's messages, such as the attribute `retry.topics`. If only some
+   * of the brokers have the topic, and with these settings, it completes that creation.
    *
-   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the topic exists on one of
-   *   the brokers; nothing is changed. Also as {@link update} does, if the topic exists on other brokers
+   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the topic
+   *   exists on all of the brokers, or on one with other settings; nothing is changed. Also as {@link update} does, if
+   *   the topic exists on other brokers
    */
   async create(topic: string, settings: TopicSettings = {}, where: QueueChangeOptions = {}): Promise<void> {
     const { topic: _model, ...own }: TopicSettings & { readonly topic?: string } = settings
     const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, { ...own, attributes: copyableAttributes(own) })
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
-    const having = await Promise.all(brokers.map(({ address }) => hasTopic(this.#requests, topic, address, where)))
-    const taken = brokers.find((_broker, at) => having[at])
+    const present = await Promise.all(brokers.map(({ address }) => findConfig(this.#requests, topic, address, where)))
+    const lacking = brokers.filter((_broker, at) => present[at] === undefined)
+    const taken = brokers.find(
+      (_broker, at) => present[at] && (lacking.length === 0 || !isAsWanted(present[at], config))
+    )
     if (taken !== undefined) {
       throw new InvalidArgumentError(
         `broker ${taken.brokerName} already has a topic ${topic}; use update() to change it`,
         { reason: 'exists' }
       )
     }
-    await checkKeysMayMove(this.#requests, topic, where, brokers)
+    await checkKeysMayMove(this.#requests, topic, where, lacking)
+    // Brokers refuse some attributes a second time.
     await this.#put(
       brokers,
-      brokers.map(() => config),
+      present.map(each => (each ? { ...config, attributes: {} } : config)),
       where
     )
   }
@@ -224,7 +233,8 @@ export class TopicAdmin {
   }
 
   /**
-   * Permanently deletes a topic and its messages from the brokers, then from the name servers.
+   * Permanently deletes a topic and its messages from the brokers, then from the name servers. If it fails, some
+   * brokers may have deleted theirs; repeat it.
    *
    * @param options `cluster` limits it to one cluster
    * @throws RouteError if the topic does not exist, InvalidArgumentError for a system topic
@@ -235,22 +245,32 @@ export class TopicAdmin {
   ): Promise<void> {
     checkTopic(topic)
     checkNotSystemTopic(topic)
-    const { brokerDatas, logicalQueues } = await this.#requests.route(topic, options)
+    const requests = this.#requests
+    // The route may be gone although an earlier call has not reached every broker, or was undone by a failover.
+    const { route } = await requests.place(topic, options)
+    const candidates = route?.brokerDatas ?? (await requests.expected(options))
     const clusters =
-      options.cluster === undefined ? new Set(brokerDatas.map(({ cluster }) => cluster)) : [options.cluster]
-    for (const cluster of clusters) {
-      const brokers = await this.#requests.chosen(
-        { ...options, cluster },
-        logicalQueues === undefined ? reachOf(topic) : 'each'
+      options.cluster === undefined ? new Set(candidates.map(({ cluster }) => cluster)) : [options.cluster]
+    const reach = route?.logicalQueues === undefined ? reachOf(topic) : 'each'
+    const brokers = (
+      await Promise.all([...clusters].map(cluster => requests.chosen({ ...options, cluster }, reach)))
+    ).flat()
+    const configs = await Promise.all(
+      brokers.map(({ address }) => unlessRefused(findConfig(requests, topic, address, options)))
+    )
+    // Also where it is missing: only a deletion waits until the replicas have confirmed that.
+    await Promise.all(
+      brokers.map(broker =>
+        requests.invokeMaster(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
       )
-      await Promise.all(
-        brokers.map(broker =>
-          this.#requests.invokeMaster(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
-        )
+    )
+    if (route === undefined && configs.every(config => config === undefined)) throw noSuchTopic(topic)
+    for (const clusterName of clusters)
+      await requests.invokeAllNameServers(
+        RequestCode.DELETE_TOPIC_IN_NAMESRV,
+        { fields: { topic, clusterName } },
+        options
       )
-      const fields = { topic, clusterName: cluster }
-      await this.#requests.invokeAllNameServers(RequestCode.DELETE_TOPIC_IN_NAMESRV, { fields }, options)
-    }
     const order = { namespace: ORDER_TOPIC_CONFIG, key: topic }
     try {
       await this.#requests.invokeAllNameServers(RequestCode.DELETE_KV_CONFIG, { fields: order }, options)
@@ -261,7 +281,7 @@ export class TopicAdmin {
   }
 
   /**
-   * Drops the messages that were stored before a time, consumed or not, on the running brokers of a topic. If it fails, some brokers may
+   * Drops the messages that were stored before a time, consumed or not, on all brokers of a topic. If it fails, some brokers may
    * have dropped theirs; repeat it. Delayed messages and retries are only counted, unless `includeWaiting` is set.
    *
    * @returns the messages that were dropped, or with `dryRun` those that would be
@@ -343,8 +363,8 @@ export class TopicAdmin {
    * time.
    */
   async #stillWanted(master: BrokerAt, config: WantedConfig, options: AdminCallOptions): Promise<WantedConfig> {
-    if (!(await hasTopic(this.#requests, config.topic, master.address, options))) return config
-    const present = await readConfig(this.#requests, config.topic, master.address, options)
+    const present = await findConfig(this.#requests, config.topic, master.address, options)
+    if (present === undefined) return config
     const open = Object.entries(config.attributes ?? {}).filter(([key, value]) => present.attributes[key] !== value)
     return { ...config, attributes: Object.fromEntries(open) }
   }

@@ -1,6 +1,7 @@
 /** The topic that a restore writes to. */
 import type Long from 'long'
 import type { Admin } from '../../admin/admin.js'
+import { isRegistered } from '../../admin/requests/roster.js'
 import { readQueue } from '../../admin/requests/read-queue.js'
 import type { BrokerAt } from '../../admin/requests/requests.js'
 import type { TopicConfig } from '../../admin/topics/topic-settings.js'
@@ -44,26 +45,27 @@ export async function createIfMissing(
   cluster: string | undefined
 ): Promise<readonly string[] | undefined> {
   if ((await findRoute(admin, topic)) !== undefined) return undefined
-  const registered = (await admin.requests.cluster({ cluster })).map(({ brokerName }) => brokerName)
+  const registered = (await admin.requests.cluster({ cluster }))
+    .filter(isRegistered)
+    .map(({ brokerName }) => brokerName)
   // A broker that is only down makes the creation fail, so that the topic does not move because of an outage.
   const known = wanted === undefined ? registered : [...registered, ...(await admin.replicas.unregistered())]
-  const brokers = wanted?.every(name => known.includes(name)) === true ? wanted : undefined
+  const brokers = wanted?.every(name => known.includes(name)) === true ? wanted : registered
   const writeQueueNums = Math.max(1, ...models.map(model => model.writeQueueNums))
   const readQueueNums = Math.max(writeQueueNums, ...models.map(model => model.readQueueNums))
   const { order, attributes } = models[0]!
   let isCreated = true
   try {
-    await admin.topics.create(topic, { readQueueNums, writeQueueNums, order, attributes }, { cluster, brokers })
+    await admin.topics.create(topic, { readQueueNums, writeQueueNums, order, attributes }, { brokers })
   } catch (error) {
     // Another restore or a producer was faster.
     if (!(error instanceof InvalidArgumentError && error.reason === 'exists')) throw error
     isCreated = false
   }
-  const names = brokers ?? registered
   const deadlineMs = timers.now() + admin.requests.limits({}).timeoutMs
-  while (timers.now() < deadlineMs && ((await findRoute(admin, topic))?.queueDatas.length ?? 0) < names.length)
+  while (timers.now() < deadlineMs && ((await findRoute(admin, topic))?.queueDatas.length ?? 0) < brokers.length)
     await pause(POLL_MS)
-  return isCreated ? names : undefined
+  return isCreated ? brokers : undefined
 }
 
 function findRoute(admin: Admin, topic: string): Promise<TopicRouteData | undefined> {
@@ -82,9 +84,10 @@ export class TargetTopic {
 
   /** @throws RouteError while a broker is down, Error if what is written could not be read again */
   static async open(admin: Admin, topic: string): Promise<TargetTopic> {
-    // A topic is often restored because a master is lost, so one that has just left must not hold that up.
-    const route = { ...(await admin.topics.route(topic)), absent: undefined }
-    const masters = await admin.requests.mastersOf(topic, {})
+    // A topic is often restored because a master is lost, so an absent one must not hold that up.
+    const { route: listed, brokers } = await admin.requests.place(topic, {})
+    const route = { ...(listed ?? (await admin.topics.route(topic))), absent: undefined }
+    const masters = await admin.requests.mastersAmong(brokers.filter(isRegistered), 'each', {})
     for (const { brokerName, perm, readQueueNums, writeQueueNums } of wholeRoute(topic, route).route.queueDatas) {
       if (!masters.some(master => master.brokerName === brokerName))
         throw new RouteError(`broker ${brokerName} is down, and may have messages of topic ${topic}; start it`)

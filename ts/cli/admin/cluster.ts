@@ -3,7 +3,7 @@ import type { RuntimeInfo } from '../../admin/servers/runtime-info.js'
 import { grouped, size, span } from '../../format.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
-import type { AdminCommandOptions } from './command.js'
+import type { AdminCommandOptions, ReportGap } from './command.js'
 import { adminCommand, show, watchOption, withAdmin } from './command.js'
 
 interface BrokerLine {
@@ -36,7 +36,9 @@ export function clusterCommand(terminal: Terminal): Command {
 
 async function run(terminal: Terminal, options: AdminCommandOptions): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const load = async (): Promise<BrokerLine[]> => {
+    const { absenceOf } = await import('../../doctor/absence.js')
+    const load = async (report: ReportGap): Promise<BrokerLine[]> => {
+      for (const { what, advice } of (await admin.brokers.absent()).map(absenceOf)) report(`${what}; ${advice}`)
       const machines = (await admin.brokers.list()).flatMap(({ cluster, brokerName, brokerAddrs }) =>
         [...brokerAddrs].map(([brokerId, address]) => ({ cluster, brokerName, brokerId, address }))
       )

@@ -138,6 +138,7 @@ export type ReportGap = (line: string) => void
 
 /**
  * Prints the result of `load` as JSON, or as the lines of `format`. With `--watch` it repeats, and survives errors.
+ * While a broker is absent it prints what the others have, says so, and sets the exit code to 1.
  *
  * @param format receives the terminal width
  */
@@ -148,10 +149,13 @@ export async function show<T>(
   format: (result: T, width: number) => string[]
 ): Promise<void> {
   const { stdout } = terminal
+  const { inPart } = await import('../../admin/requests/roster.js')
   let missing: string[] = []
   const render = async (): Promise<string[]> => {
     missing = []
-    const given = await load(line => missing.push(line))
+    const { result: given, absent } = await inPart(() => load(line => missing.push(line)))
+    missing.push(...absent.map(name => `this is incomplete: broker ${name} could not be asked; "doctor" says why`))
+    if (absent.length > 0 && watch === undefined) terminal.exitCode = 1
     return json ? [toJson(given)] : format(given, terminal.width)
   }
   if (watch === undefined) {
@@ -185,10 +189,9 @@ export async function forEachBroker(
   load: (broker: BrokerData, address: string) => Promise<void>,
   report: ReportGap
 ): Promise<void> {
-  const all = await admin.brokers.list()
-  const brokers = all.filter(each => cluster === undefined || each.cluster === cluster)
+  const brokers = await admin.requests.everyBroker({ cluster })
   if (brokers.length === 0 && cluster !== undefined) {
-    const names = [...new Set(all.map(each => each.cluster))]
+    const names = [...new Set((await admin.brokers.list()).map(each => each.cluster))]
     throw new Error(`cluster ${cluster} does not exist; registered clusters: ${names.join(', ') || 'none'}`)
   }
   const results = await Promise.allSettled(brokers.map(broker => load(broker, addressOf(broker))))

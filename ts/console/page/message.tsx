@@ -99,14 +99,14 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
 }
 
 function Groups({ position }: { readonly position: Readonly<Record<string, string>> }): JSX.Element {
-  const { data, error } = useApi<readonly MessageStatus[]>(address('/api/message/groups', position), 5_000)
+  const { data, error } = useApi<{ groups: readonly MessageStatus[] }>(address('/api/message/groups', position), 5_000)
   return (
     <>
       <h2>Groups</h2>
       <Alert error={error} />
       <Table
         columns={STATUS_COLUMNS}
-        rows={data}
+        rows={data?.groups}
         keyOf={({ group = '' }) => group}
         empty="No group consumes this topic."
       />

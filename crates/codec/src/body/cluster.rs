@@ -95,6 +95,25 @@ pub struct ClusterInfo {
     pub broker_addr_table: BTreeMap<String, BrokerData>,
     /// Broker names by cluster.
     pub cluster_addr_table: BTreeMap<String, BTreeSet<String>>,
+    /// Not Apache's, and only for a request with `withDepartures`: the masters that have left, however long ago.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub departed_masters: Vec<DepartedMaster>,
+}
+
+/// A master that has left and not returned.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DepartedMaster {
+    /// For how long it has been away.
+    pub absent_ms: u64,
+    /// Broker.
+    pub broker_name: String,
+    /// Cluster.
+    pub cluster: String,
+    /// An operator has said that it is gone for good.
+    pub is_retired: bool,
+    /// It did not have the `topic` that the request names.
+    pub lacks_topic: bool,
 }
 
 /// Names of topics, `TopicList.java`.

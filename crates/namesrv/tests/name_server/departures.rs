@@ -70,3 +70,38 @@ fn it_has_no_part_in_a_topic_that_is_deleted_and_made_again() {
         "by this a client knows that the name server has not just forgotten it"
     );
 }
+
+/// The name of each departed master, whether it lacks `topic`, and whether it is retired.
+fn departed(peer: &mut Peer, topic: &str) -> Vec<(String, bool, bool)> {
+    let response =
+        peer.call(request_code::GET_BROKER_CLUSTER_INFO, &[("withDepartures", "true"), ("topic", topic)], &[]);
+    let info: ClusterInfo = json::from_slice(&response.body).unwrap();
+    info.departed_masters.into_iter().map(|it| (it.broker_name, it.lacks_topic, it.is_retired)).collect()
+}
+
+#[test]
+fn it_is_listed_as_departed_for_as_long_as_it_stays_away() {
+    let fixture = start();
+    let mut a = after_b_has_left(&fixture);
+    for _ in 0..60 {
+        fixture.clock.advance(Duration::from_secs(60));
+        a.register(&["T", "U", "OnlyA"], 1);
+    }
+    assert_eq!(departed(&mut a, "T"), [("broker-b".to_owned(), false, false)]);
+    assert_eq!(departed(&mut a, "OnlyA"), [("broker-b".to_owned(), true, false)]);
+    let mut b = Peer::connect(&fixture);
+    register_b(&mut b, "0");
+    assert_eq!(departed(&mut a, "T"), []);
+}
+
+#[test]
+fn a_retired_master_that_returns_counts_again() {
+    let fixture = start();
+    let mut a = after_b_has_left(&fixture);
+    a.call(request_code::RETIRE_BROKER, &[("brokerName", "broker-b")], &[]);
+    assert_eq!(departed(&mut a, "T"), [("broker-b".to_owned(), false, true)]);
+    let mut b = Peer::connect(&fixture);
+    register_b(&mut b, "0");
+    drop(b);
+    until("it has left again", || departed(&mut a, "T") == [("broker-b".to_owned(), false, false)]);
+}
