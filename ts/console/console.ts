@@ -8,7 +8,7 @@ import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Admin } from '../admin/admin.js'
-import { InvalidArgumentError, NotSupportedError, RouteError, ServerError, toError } from '../errors.js'
+import { InvalidArgumentError, ServerError, toError } from '../errors.js'
 import { Turns } from '../http/turns.js'
 import type { Api } from './api.js'
 import { apiOf } from './api.js'
@@ -16,6 +16,7 @@ import { COMMON_HEADERS, contentSecurityPolicy, refusal, writeRefusal } from './
 import { Login } from './login.js'
 import { Monitor } from './monitor.js'
 import { Query } from './query.js'
+import { statusOf } from './status.js'
 
 /** A broker's default `maxMessageSize`. */
 const MAX_BODY_BYTES = 4 * 1024 * 1024
@@ -178,10 +179,4 @@ function fail(response: ServerResponse, error: Error): void {
   const body = { error: error.message }
   if (response.headersSent) response.end(`${JSON.stringify(body)}\n`)
   else sendJson(response, statusOf(error), body)
-}
-
-function statusOf(error: Error): number {
-  if (error instanceof InvalidArgumentError) return 400
-  if (error instanceof RouteError) return 404
-  return error instanceof NotSupportedError ? 501 : 502
 }

@@ -1,28 +1,30 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { InvalidArgumentError, quoted, toError } from '../errors.js'
-import { PAGE_ROWS } from './page-rows.js'
+import { pageOf } from './pages.js'
 import type { Query } from './query.js'
 import type { ScheduleForm, SchedulePage } from './types.js'
 
 /** A page of the schedules of all clusters whose name or topic matches the search. Those with a problem come first. */
 export async function listSchedules(admin: Admin, query: Query, options: AdminCallOptions): Promise<SchedulePage> {
   const clusters = [...new Set((await admin.brokers.list(options)).map(({ cluster }) => cluster))]
-  const [search, from] = [query.optional('search')?.toLowerCase() ?? '', query.whole('from', 0)]
-  const errors: string[] = []
+  const search = query.optional('search')?.toLowerCase() ?? ''
+  const errors: Error[] = []
   const lists = await Promise.all(
     clusters.map(async cluster => {
       try {
         return (await admin.schedules.list({ ...options, cluster })).map(each => ({ ...each, cluster }))
       } catch (error) {
-        errors.push(toError(error).message)
+        errors.push(toError(error))
         return []
       }
     })
   )
+  // An empty list would claim that there are no schedules.
+  if (errors.length > 0 && errors.length === clusters.length) throw errors[0]!
   const rows = lists.flat().filter(({ name, topic }) => `${name} ${topic}`.toLowerCase().includes(search))
   rows.sort((a, b) => Number(a.problem === undefined) - Number(b.problem === undefined))
-  return { total: rows.length, rows: rows.slice(from, from + PAGE_ROWS), clusters, errors }
+  return { ...(await pageOf(rows, query, row => row)), clusters, errors: errors.map(({ message }) => message) }
 }
 
 function isChangedByForm([name, value]: [string, string]): boolean {

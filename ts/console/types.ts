@@ -9,6 +9,12 @@ import type { GroupLimitState } from '../client/group-limits.js'
 import type { Finding } from '../doctor/finding.js'
 import type { MessageFailure } from '../message/failure.js'
 
+/** What any response may have besides its own fields. */
+export interface Coverage {
+  /** The names of the brokers that the response lacks. */
+  readonly absent?: readonly string[] | undefined
+}
+
 /** A part of a long list. The request for another part has the `cursor` that is `next`, or else the number `from`. */
 export interface ListPage<Row> {
   readonly rows: readonly Row[]
@@ -306,7 +312,7 @@ export interface MessageRow extends MessagePosition {
 export type MessagePage = ListPage<MessageRow>
 
 /** One poll of the live tail. */
-export interface TailStep {
+export interface TailStep extends Coverage {
   /** Newest first. */
   readonly rows: readonly MessageRow[]
   /** Messages that arrived but were not read. */
@@ -315,7 +321,7 @@ export interface TailStep {
 }
 
 /** One step of a search in bodies. */
-export interface SearchStep {
+export interface SearchStep extends Coverage {
   /** The matches; `preview` is the text around the match. */
   readonly rows: readonly MessageRow[]
   readonly scanned: number

@@ -4,7 +4,7 @@ import { span } from '../../format.js'
 import { FailoverTables } from './failover.js'
 import { ago, count, percent, rate } from './format.js'
 import type { Column } from './parts.js'
-import { Alert, Table } from './parts.js'
+import { Table } from './parts.js'
 import { useApi } from './use-api.js'
 
 /** Brokers delete old messages from here on (`diskMaxUsedSpaceRatio`). */
@@ -51,11 +51,10 @@ const COLUMNS: readonly Column<BrokerRow>[] = [
 
 /** All brokers. */
 export function Brokers(): JSX.Element {
-  const { data, error } = useApi<readonly BrokerRow[]>('/api/brokers', 5_000)
+  const { data } = useApi<readonly BrokerRow[]>('/api/brokers', 5_000)
   return (
     <>
       <h1>Brokers</h1>
-      <Alert error={error} />
       <Table columns={COLUMNS} rows={data} keyOf={({ address }) => address} empty="No broker is registered." />
       <FailoverTables />
     </>

@@ -3,10 +3,11 @@ import { useState } from 'preact/hooks'
 import type { FailureReason } from '../../admin/dead-letters/failure-reasons.js'
 import type { DeadLetterDetails, DeadLetterRow, Page } from '../types.js'
 import { ago, count } from './format.js'
+import { total } from './freshness.js'
 import { List, Search, useList } from './list.js'
 import { MessageList, shortError } from './message-table.js'
 import type { Column } from './parts.js'
-import { Alert, Facts, Rest, Stack, Table } from './parts.js'
+import { Facts, Loading, Rest, Stack, Table } from './parts.js'
 import { href } from './route.js'
 import { Replay } from './replay.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
@@ -25,13 +26,13 @@ const COLUMNS: readonly Column<DeadLetterRow>[] = [
   {
     title: 'Pending',
     kind: 'number',
-    cell: ({ count: found }) => ('error' in found ? '–' : count(found.waiting))
+    cell: ({ count: found }) => ('error' in found ? '–' : total(found.waiting))
   },
   {
     title: 'Stored',
     kind: 'number',
     isMinor: true,
-    cell: ({ count: found }) => ('error' in found ? '–' : count(found.all))
+    cell: ({ count: found }) => ('error' in found ? '–' : total(found.all))
   }
 ]
 
@@ -43,14 +44,13 @@ export function DeadLetters({ query }: { readonly query: URLSearchParams }): JSX
 
 function GroupList({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
-  const { data, error } = useList<Page<DeadLetterRow>>('/api/dead-letters', { search }, 10_000)
+  const { data } = useList<Page<DeadLetterRow>>('/api/dead-letters', { search }, 10_000)
   return (
     <>
       <h1>Dead letters</h1>
       <div class="tools">
         <Search label="Search groups" />
       </div>
-      <Alert error={error} />
       <List
         columns={COLUMNS}
         page={data}
@@ -65,7 +65,7 @@ function GroupList({ query }: { readonly query: URLSearchParams }): JSX.Element 
 function DeadLettersOf({ group, query }: { readonly group: string; readonly query: URLSearchParams }): JSX.Element {
   const [replays, setReplays] = useState(0)
   const reason = query.get('reason') ?? undefined
-  const { data, error } = useList<DeadLetterDetails>('/api/dead-letters/group', { group, reason }, undefined, replays)
+  const { data } = useList<DeadLetterDetails>('/api/dead-letters/group', { group, reason }, undefined, replays)
   const columns: readonly Column<FailureReason>[] = [
     {
       title: 'Reason',
@@ -75,7 +75,7 @@ function DeadLettersOf({ group, query }: { readonly group: string; readonly quer
         </a>
       )
     },
-    { title: 'Count', kind: 'number', cell: row => count(row.count) },
+    { title: 'Count', kind: 'number', cell: row => total(row.count) },
     { title: 'Last failed', isMinor: true, cell: ({ latest }) => ago(latest?.timestamp ?? 0) }
   ]
   return (
@@ -83,21 +83,20 @@ function DeadLettersOf({ group, query }: { readonly group: string; readonly quer
       <h1>
         Dead letters of <a href={href('group', { group })}>{group}</a>
       </h1>
-      <Alert error={error} />
-      {data === undefined && error === undefined && <p class="quiet">Loading…</p>}
+      {data === undefined && <Loading />}
       {data !== undefined && (
         <>
           <Facts
             facts={[
-              ['Pending', count(data.count.waiting)],
-              ['Replayed', count(Math.max(0, data.count.all - data.count.waiting))],
+              ['Pending', total(data.count.waiting)],
+              ['Replayed', total(Math.max(0, data.count.all - data.count.waiting))],
               [
                 'Stored',
                 data.count.all === 0 ? (
-                  '0'
+                  total(0)
                 ) : (
                   <a key="stored" href={href('messages', { topic: deadLetterTopicOf(group) })}>
-                    {count(data.count.all)}
+                    {total(data.count.all)}
                   </a>
                 )
               ]

@@ -32,7 +32,7 @@ const COLUMNS: readonly Column<DelayedRow>[] = [
 export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
   const [changes, setChanges] = useState(0)
-  const { data, error } = useApi<DelayedPage>(address('/api/delayed', { search }), 5_000, changes)
+  const { data } = useApi<DelayedPage>(address('/api/delayed', { search }), 5_000, changes)
   const action = useAction<unknown>()
   const cancel = ({ topic, brokerName, queueId, queueOffset, target, keys, msgId }: DelayedRow): void => {
     if (!confirm(`Cancel message ${keys || msgId}? Topic ${target} will never get it.`)) return
@@ -55,7 +55,7 @@ export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Ele
       <div class="tools">
         <Search label="Search topics" />
       </div>
-      <Alert error={error ?? action.error} />
+      <Alert error={action.error} />
       {data?.errors.map(each => (
         <Alert key={each} error={each} />
       ))}

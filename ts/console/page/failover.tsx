@@ -20,13 +20,12 @@ const CONTROLLER_COLUMNS: readonly Column<ControllerStatus>[] = [
 
 /** The controllers and their replica groups; nothing if there is no controller. */
 export function FailoverTables(): JSX.Element | null {
-  const { data, error } = useApi<Failover>('/api/failover', 5_000)
+  const { data } = useApi<Failover>('/api/failover', 5_000)
   if (data === undefined || data.controllers.length === 0) return null
   const { controllers, groups } = data
   return (
     <>
       <h2>Controllers</h2>
-      <Alert error={error} />
       <Table columns={CONTROLLER_COLUMNS} rows={controllers} keyOf={({ address }) => address} empty="" />
       {'error' in groups ? (
         <Alert error={groups.error} />

@@ -4,6 +4,7 @@ import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import type { Failed, GroupDetails, GroupMember, GroupQueue, MessageRow } from '../types.js'
 import { Chart } from './chart.js'
 import { age, count, rate } from './format.js'
+import { total } from './freshness.js'
 import { MessageTable } from './message-table.js'
 import type { Column } from './parts.js'
 import { Facts, Alert, Rest, Table } from './parts.js'
@@ -60,20 +61,19 @@ const TOPIC_COLUMN: Column<MessageRow> = { title: 'Topic', kind: 'name', isMinor
 
 /** One group: its problems, failures, members, lag and queues. */
 export function Group({ group }: { readonly group: string }): JSX.Element {
-  const { data, error } = useApi<GroupDetails>(address('/api/group', { group }), 5_000)
+  const { data } = useApi<GroupDetails>(address('/api/group', { group }), 5_000)
   return (
     <>
       <h1>{group}</h1>
-      <Alert error={error} />
       {data !== undefined && (
         <>
           <Problems problems={data.problems} />
           <Facts
             facts={[
-              ['Lag', count(data.state.lag)],
-              ['Fetched', count(data.state.inflight)],
+              ['Lag', total(data.state.lag)],
+              ['Fetched', total(data.state.inflight)],
               ['Oldest waiting', age(data.state.behindMs)],
-              ...(data.state.expired > 0 ? [['Expired unconsumed', count(data.state.expired)] as const] : []),
+              ...(data.state.expired > 0 ? [['Expired unconsumed', total(data.state.expired)] as const] : []),
               ...(data.state.skipped > 0 ? [['Skipped by its filter', count(data.state.skipped)] as const] : []),
               ...(data.limits === undefined ? [] : [['Limits per broker', limitsFact(data.limits)] as const]),
               ['Finished/s', rate(data.state.consumeTps)],
@@ -85,7 +85,7 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
               [
                 'Dead letters',
                 <a key="dead" href={href('dead-letters', { group })}>
-                  {count(data.deadLetters)}
+                  {total(data.deadLetters)}
                 </a>
               ]
             ]}

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { GroupPage, GroupRow } from '../types.js'
 import { age, count, rate } from './format.js'
+import { total } from './freshness.js'
 import { List, Search, useList } from './list.js'
 import type { Column } from './parts.js'
 import { Alert } from './parts.js'
@@ -11,7 +12,7 @@ const COLUMNS: readonly Column<GroupRow>[] = [
   { title: 'Group', cell: ({ group }) => <a href={href('group', { group })}>{group}</a> },
   { title: 'Status', cell: ({ health }) => <Status health={health} /> },
   { title: 'Members', kind: 'number', isMinor: true, cell: ({ health }) => count(health?.members ?? null) },
-  { title: 'Lag', kind: 'number', cell: ({ state }) => count(state?.lag ?? null) },
+  { title: 'Lag', kind: 'number', cell: ({ state }) => total(state?.lag ?? null) },
   { title: '5 min change', kind: 'number', isMinor: true, cell: ({ growth }) => <Growth growth={growth} /> },
   { title: 'Oldest waiting', kind: 'number', isMinor: true, cell: ({ state }) => age(state?.behindMs ?? null) },
   {
@@ -33,9 +34,9 @@ const COLUMNS: readonly Column<GroupRow>[] = [
     isMinor: true,
     cell: ({ group, health }) =>
       health?.deadLetters ? (
-        <a href={href('dead-letters', { group })}>{count(health.deadLetters)}</a>
+        <a href={href('dead-letters', { group })}>{total(health.deadLetters)}</a>
       ) : (
-        count(health?.deadLetters ?? null)
+        total(health?.deadLetters ?? null)
       )
   }
 ]
@@ -52,14 +53,14 @@ function Status({ health }: { readonly health: GroupRow['health'] }): JSX.Elemen
 /** Groups with problems first, then by lag. */
 export function Groups({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
-  const { data, error } = useList<GroupPage>('/api/groups', { search }, 5_000)
+  const { data } = useList<GroupPage>('/api/groups', { search }, 5_000)
   return (
     <>
       <h1>Consumer groups</h1>
       <div class="tools">
         <Search label="Search groups" />
       </div>
-      <Alert error={error ?? data?.error} />
+      <Alert error={data?.error} />
       <List
         columns={COLUMNS}
         page={data}

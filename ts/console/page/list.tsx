@@ -3,6 +3,7 @@ import { counted } from '../../format.js'
 import { PAGE_ROWS } from '../page-rows.js'
 import type { ListPage } from '../types.js'
 import { count } from './format.js'
+import { total } from './freshness.js'
 import type { Column } from './parts.js'
 import { Table } from './parts.js'
 import { currentRoute, href, replaceRoute } from './route.js'
@@ -79,20 +80,25 @@ function Pages(properties: {
   readonly noun: string
 }): JSX.Element {
   const { page, position, noun } = properties
-  const { rows, total = 0, next } = page
+  const { rows, total: length = 0, next } = page
   const { from, cursor } = position
   const link = (text: string, to: Partial<Position>): JSX.Element => (
     <a href={href(currentRoute().view, { ...valuesAtStart(), ...to })}>{text}</a>
   )
-  const isNumbered = cursor === undefined && next === undefined && rows.length < total
+  const isNumbered = cursor === undefined && next === undefined && rows.length < length
   const end = from + rows.length
   const range = isNumbered && rows.length > 0 ? `${count(from + 1)}–${count(end)} of ` : ''
   return (
     <nav class="pages" aria-label="Pages">
       {cursor !== undefined && link('← First', {})}
       {from > 0 && link('← Previous', { from: Math.max(0, from - PAGE_ROWS) })}
-      {total > 0 && <span>{range + counted(total, noun)}</span>}
-      {isNumbered && end < total && link('Next →', { from: end })}
+      {length > 0 && (
+        <span>
+          {range}
+          {total(length, all => counted(all, noun))}
+        </span>
+      )}
+      {isNumbered && end < length && link('Next →', { from: end })}
       {next !== undefined && link('Next →', { cursor: next })}
     </nav>
   )

@@ -3,7 +3,6 @@ import type { LiteTopicRow, Page } from '../types.js'
 import { ago, count } from './format.js'
 import { List, Search, filterList, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert } from './parts.js'
 import { href } from './route.js'
 
 function columnsOf(topic: string): Column<LiteTopicRow>[] {
@@ -30,7 +29,7 @@ function columnsOf(topic: string): Column<LiteTopicRow>[] {
 /** The lite topics of a parent, as a section of its page. */
 export function LiteTopics({ topic, query }: { readonly topic: string; readonly query: URLSearchParams }): JSX.Element {
   const values = { topic, search: query.get('search') ?? '', byLag: query.get('byLag') === 'true' }
-  const { data, error } = useList<Page<LiteTopicRow>>('/api/lite-topics', values, 5_000)
+  const { data } = useList<Page<LiteTopicRow>>('/api/lite-topics', values, 5_000)
   return (
     <>
       <h2>Lite topics</h2>
@@ -45,7 +44,6 @@ export function LiteTopics({ topic, query }: { readonly topic: string; readonly 
           Largest lag first
         </label>
       </div>
-      <Alert error={error} />
       <List
         columns={columnsOf(topic)}
         page={data}

@@ -3,6 +3,7 @@ import { render } from 'preact'
 import { Brokers } from './brokers.js'
 import { DeadLetters } from './dead-letters.js'
 import { Delayed } from './delayed.js'
+import { Freshness } from './freshness.js'
 import { Group } from './group.js'
 import { Groups } from './groups.js'
 import { Message } from './message.js'
@@ -58,7 +59,7 @@ function App(): JSX.Element {
           )}
         </nav>
       </header>
-      <main>{view(route.query)}</main>
+      <Freshness>{view(route.query)}</Freshness>
     </>
   )
 }

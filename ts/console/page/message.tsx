@@ -5,7 +5,7 @@ import { statusText } from '../../admin/status/types.js'
 import type { MessageDetails } from '../types.js'
 import { bytes, count, time } from './format.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, Stack, Table } from './parts.js'
+import { Facts, Stack, Table } from './parts.js'
 import { href } from './route.js'
 import { Replay } from './replay.js'
 import { address } from './server.js'
@@ -36,13 +36,12 @@ const PROPERTY_COLUMNS: readonly Column<readonly [string, string]>[] = [
 /** The details of one message. */
 export function Message({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const position = Object.fromEntries(query)
-  const { data, error } = useApi<MessageDetails>(address('/api/message', position))
+  const { data } = useApi<MessageDetails>(address('/api/message', position))
   const topic = query.get('topic') ?? ''
   const isDead = topic.startsWith(DEAD_LETTER_PREFIX)
   return (
     <>
       <h1>Message</h1>
-      <Alert error={error} />
       {data !== undefined && (
         <>
           {data.failure !== undefined && (
@@ -99,11 +98,10 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
 }
 
 function Groups({ position }: { readonly position: Readonly<Record<string, string>> }): JSX.Element {
-  const { data, error } = useApi<{ groups: readonly MessageStatus[] }>(address('/api/message/groups', position), 5_000)
+  const { data } = useApi<{ groups: readonly MessageStatus[] }>(address('/api/message/groups', position), 5_000)
   return (
     <>
       <h2>Groups</h2>
-      <Alert error={error} />
       <Table
         columns={STATUS_COLUMNS}
         rows={data?.groups}

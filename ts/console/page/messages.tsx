@@ -8,6 +8,7 @@ import { Alert } from './parts.js'
 import { href } from './route.js'
 import { BodySearch } from './search.js'
 import { isWritable } from './server.js'
+import { forgetKept } from './use-kept.js'
 
 /** The form fields that become query parameters. */
 const FIELDS = ['topic', 'key', 'id', 'text'] as const
@@ -20,6 +21,7 @@ export function Messages({ query }: { readonly query: URLSearchParams }): JSX.El
   const [submissions, setSubmissions] = useState(0)
   const onSubmit = (event: SubmitEvent): void => {
     submit(event)
+    forgetKept()
     setSubmissions(submissions + 1)
   }
   return (
@@ -77,13 +79,8 @@ function localTime(ms: number): string {
 }
 
 function Stored({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const { data, error } = useList<MessagePage>('/api/messages', Object.fromEntries(query))
-  return (
-    <>
-      <Alert error={error} />
-      {(data !== undefined || error === undefined) && <MessageList page={data} empty="No messages found." />}
-    </>
-  )
+  const { data } = useList<MessagePage>('/api/messages', Object.fromEntries(query))
+  return <MessageList page={data} empty="No messages found." />
 }
 
 function Results({ query }: { readonly query: URLSearchParams }): JSX.Element {

@@ -2,22 +2,32 @@ import type { JSX } from 'preact'
 import { counted } from '../../format.js'
 import type { Overview as Data } from '../types.js'
 import { Chart } from './chart.js'
-import { ago, count, rate } from './format.js'
-import { Alert, Facts, Rest } from './parts.js'
+import { ago, rate } from './format.js'
+import { total, useDoubts } from './freshness.js'
+import { Facts, Rest } from './parts.js'
 import { Problems } from './problems.js'
 import { href } from './route.js'
 import { useApi } from './use-api.js'
 
 /** What is wrong with the cluster and its groups, worst first. */
 export function Overview(): JSX.Element {
-  const { data, error } = useApi<Data>('/api/overview', 2_000)
+  const { data } = useApi<Data>('/api/overview', 2_000)
   return (
     <>
       <h1>Overview</h1>
-      <Alert error={error} />
       {data !== undefined && <Findings {...data} />}
     </>
   )
+}
+
+/** It names only what was found, because a check that could not run may hide a fault. */
+function Verdict({ faults, warnings }: Pick<Data, 'faults' | 'warnings'>): JSX.Element {
+  const { staleSince, absent } = useDoubts()
+  const found = Object.entries({ fault: faults, warning: warnings }).filter(([, number]) => number > 0)
+  if (staleSince !== undefined) return <strong>The current state is unknown</strong>
+  if (found.length > 0) return <strong>{found.map(([noun, number]) => counted(number, noun)).join(', ')}</strong>
+  if (absent.length > 0) return <strong>Not all brokers were checked</strong>
+  return <strong class="better">No problems found</strong>
 }
 
 function Findings({
@@ -43,12 +53,7 @@ function Findings({
   return (
     <>
       <p class="summary">
-        {faults + warnings === 0 ? (
-          <strong class="better">No problems found</strong>
-        ) : (
-          <strong>{`${counted(faults, 'fault')}, ${counted(warnings, 'warning')}`}</strong>
-        )}{' '}
-        <span class="quiet">checked {ago(checkedAt)}</span>
+        <Verdict faults={faults} warnings={warnings} /> <span class="quiet">checked {ago(checkedAt)}</span>
       </p>
       <Problems problems={problems} hasLinks />
       <Rest of={{ rows: problems, total: faults + warnings }} />
@@ -69,15 +74,15 @@ function Findings({
           [
             'Groups',
             <a key="groups" href={href('groups')}>
-              {count(groups)}
+              {total(groups)}
             </a>
           ],
-          ['Members', count(members)],
-          ['Total lag', count(lag)],
+          ['Members', total(members)],
+          ['Total lag', total(lag)],
           [
             'Dead letters',
             <a key="dead" href={href('dead-letters')}>
-              {count(deadLetters)}
+              {total(deadLetters)}
             </a>
           ]
         ]}

@@ -1,9 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact'
 import type { MessageFailure } from '../../message/failure.js'
 import { count } from './format.js'
+import { useDoubts } from './freshness.js'
 import type { Page } from '../types.js'
 
-/** An error, shown above the last data. */
+/** An error of an action, or of a part of the view. */
 export function Alert({ error }: { readonly error: string | undefined }): JSX.Element | null {
   return error === undefined ? null : (
     <p class="failure" role="alert">
@@ -19,6 +20,18 @@ export function Stack({ failure }: { readonly failure: MessageFailure | undefine
       {failure.stack}
     </pre>
   )
+}
+
+/** Stands in for data until it arrives, or until `Freshness` says why it does not. */
+export function Loading(): JSX.Element | null {
+  return useDoubts().errors.length > 0 ? null : <p class="quiet">Loading…</p>
+}
+
+/** Says that there is nothing, as far as the data of the view can tell. */
+export function Nothing({ text }: { readonly text: string }): JSX.Element {
+  const { staleSince, absent } = useDoubts()
+  if (staleSince !== undefined) return <p class="quiet">Nothing was listed at that time.</p>
+  return <p class="quiet">{absent.length > 0 ? 'Nothing on the brokers that can be reached.' : text}</p>
 }
 
 /** A column of a table. */
@@ -39,8 +52,8 @@ export function Table<Row>(properties: {
   readonly empty: string
 }): JSX.Element {
   const { columns, rows, keyOf, empty } = properties
-  if (rows === undefined) return <p class="quiet">Loading…</p>
-  if (rows.length === 0) return <p class="quiet">{empty}</p>
+  if (rows === undefined) return <Loading />
+  if (rows.length === 0) return <Nothing text={empty} />
   const classOf = ({ kind, isMinor }: Column<Row>): string => `${kind ?? ''} ${isMinor ? 'minor' : ''}`.trim()
   return (
     <table>

@@ -4,7 +4,6 @@ import type { Page, QuotaRow } from '../types.js'
 import { count } from './format.js'
 import { List, Search, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert } from './parts.js'
 
 const COLUMNS: readonly Column<QuotaRow>[] = [
   {
@@ -28,14 +27,13 @@ const COLUMNS: readonly Column<QuotaRow>[] = [
 
 /** The use of each limit. */
 export function Quotas({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const { data, error } = useList<Page<QuotaRow>>('/api/quotas', { search: query.get('search') ?? '' }, 2_000)
+  const { data } = useList<Page<QuotaRow>>('/api/quotas', { search: query.get('search') ?? '' }, 2_000)
   return (
     <>
       <h1>Quotas</h1>
       <div class="tools">
         <Search label="Search users and topics" />
       </div>
-      <Alert error={error} />
       <List
         columns={COLUMNS}
         page={data}

@@ -4,7 +4,7 @@ import { counted } from '../../format.js'
 import type { GroupDetails, ResetPlan } from '../types.js'
 import { count } from './format.js'
 import type { Column } from './parts.js'
-import { Alert, ReadOnly, Table } from './parts.js'
+import { Alert, Loading, ReadOnly, Table } from './parts.js'
 import { href } from './route.js'
 import type { Values } from './server.js'
 import { address, isWritable, post } from './server.js'
@@ -23,7 +23,7 @@ const COLUMNS: readonly Column<ResetPlan['queues'][number]>[] = [
 
 /** Resets the offsets of a group in a topic, after a preview. */
 export function Reset({ group }: { readonly group: string }): JSX.Element {
-  const { data, error } = useApi<GroupDetails>(address('/api/group', { group }))
+  const { data } = useApi<GroupDetails>(address('/api/group', { group }))
   const [target, setTarget] = useState('time')
   // Any change to the form discards the preview, so that only what was shown can be applied.
   const [previewed, setPreviewed] = useState<Values>()
@@ -38,7 +38,6 @@ export function Reset({ group }: { readonly group: string }): JSX.Element {
       <h1>
         Reset offsets of <a href={href('group', { group })}>{group}</a>
       </h1>
-      <Alert error={error} />
       {data?.topics.length === 0 && <p class="quiet">This group has not consumed any topic.</p>}
       {data !== undefined && data.topics.length > 0 && (
         <form class="tools" onSubmit={submit} onInput={() => setPreviewed(undefined)}>
@@ -83,7 +82,7 @@ function Preview({
   const preview = useApi<ResetPlan>(address('/api/offsets/preview', values))
   const { result, error, isRunning = false, run } = useAction<ResetPlan>()
   const plan = result ?? preview.data
-  if (plan === undefined) return <Alert error={preview.error} />
+  if (plan === undefined) return <Loading />
   const effect = plan.isLite
     ? 'moves the group in all its lite topics, which may skip or redeliver messages'
     : isBroadcasting

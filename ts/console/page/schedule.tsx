@@ -19,10 +19,10 @@ export function Schedule({ query }: { readonly query: URLSearchParams }): JSX.El
 }
 
 function Existing({ name, cluster }: { readonly name: string; readonly cluster: string }): JSX.Element {
-  const { data, error } = useApi<ScheduleForm>(address('/api/schedule', { name, cluster }))
+  const { data } = useApi<ScheduleForm>(address('/api/schedule', { name, cluster }))
   return (
     <>
-      <Alert error={error ?? data?.problem} />
+      <Alert error={data?.problem} />
       {data !== undefined && <Form cluster={cluster} given={data} />}
     </>
   )

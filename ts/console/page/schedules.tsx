@@ -32,7 +32,7 @@ const COLUMNS: readonly Column<ScheduleRow>[] = [
 export function Schedules({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
   const [revision, setRevision] = useState(0)
-  const { data, error } = useList<SchedulePage>('/api/schedules', { search }, 5_000, revision)
+  const { data } = useList<SchedulePage>('/api/schedules', { search }, 5_000, revision)
   const { error: failure, isRunning = false, run } = useAction<unknown>()
   const change = ({ name, cluster }: ScheduleRow, action: string): void => {
     if (action === 'delete' && !confirm(`Delete schedule ${name}?`)) return
@@ -61,7 +61,7 @@ export function Schedules({ query }: { readonly query: URLSearchParams }): JSX.E
             </a>
           ))}
       </div>
-      {[error, failure, ...(data?.errors ?? [])].map(each => (
+      {[failure, ...(data?.errors ?? [])].map(each => (
         <Alert key={each} error={each} />
       ))}
       <List

@@ -1,49 +1,47 @@
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
 import { counted } from '../../format.js'
 import { PAGE_ROWS } from '../page-rows.js'
-import type { MessageRow, SearchStep } from '../types.js'
+import type { SearchStep } from '../types.js'
 import { count } from './format.js'
 import { MessageTable } from './message-table.js'
-import { Alert } from './parts.js'
 import type { Values } from './server.js'
 import { address, get } from './server.js'
+import { useReader } from './use-api.js'
+import { useKept } from './use-kept.js'
 
 /** A search pauses after this many messages or a page of matches, so that it cannot read a large topic unattended. */
 const MESSAGES_PER_RUN = 100_000
 
-interface Found {
-  readonly rows: readonly MessageRow[]
+/** How many messages a search has scanned and found when it pauses. */
+interface Goal {
   readonly scanned: number
-  readonly remaining?: number
-  readonly cursor?: string
+  readonly found: number
+}
+
+const STOPPED: Goal = { scanned: 0, found: 0 }
+
+function goalAfter(last: SearchStep | undefined): Goal {
+  return { scanned: (last?.scanned ?? 0) + MESSAGES_PER_RUN, found: (last?.rows.length ?? 0) + PAGE_ROWS }
 }
 
 /** Searches the bodies of a topic from the newest message backwards, and shows its progress. */
 export function BodySearch({ values }: { readonly values: Values }): JSX.Element {
-  const [found, setFound] = useState<Found>({ rows: [], scanned: 0 })
-  const [isRunning, setRunning] = useState(true)
-  const [error, setError] = useState<string>()
-  useEffect(() => {
-    if (!isRunning) return undefined
-    const controller = new AbortController()
-    setError(undefined)
-    void run(values, found, controller.signal, setFound)
-      .catch((cause: Error) => controller.signal.aborted || setError(cause.message))
-      .finally(() => controller.signal.aborted || setRunning(false))
-    return () => controller.abort()
-  }, [isRunning])
-
-  const { rows, scanned, remaining } = found
+  const source = address('/api/messages/search', values)
+  const [goal, setGoal] = useKept(`goal of ${source}`, goalAfter(undefined))
+  const wantsMore = (last: SearchStep | undefined): boolean =>
+    last?.remaining !== 0 && (last?.scanned ?? 0) < goal.scanned && (last?.rows.length ?? 0) < goal.found
+  const read = (last: SearchStep | undefined, signal: AbortSignal): Promise<SearchStep> => step(values, last, signal)
+  const { data, hasFailed } = useReader({ source, read, wantsMore, isKept: true }, goal)
+  const isRunning = wantsMore(data) && !hasFailed
+  const { rows = [], scanned = 0, remaining } = data ?? {}
   const total = scanned + (remaining ?? 0)
   return (
     <>
-      <Alert error={error} />
       <p class="tools">
         <progress aria-label="Search progress" max={total || 1} value={remaining === 0 ? total || 1 : scanned} />
         <output>{`Searched ${count(scanned)} of ${counted(total, 'message')}, found ${count(rows.length)}`}</output>
         {remaining !== 0 && (
-          <button type="button" onClick={() => setRunning(!isRunning)}>
+          <button type="button" onClick={() => setGoal(isRunning ? STOPPED : goalAfter(data))}>
             {isRunning ? 'Stop' : 'Search older messages'}
           </button>
         )}
@@ -53,16 +51,13 @@ export function BodySearch({ values }: { readonly values: Values }): JSX.Element
   )
 }
 
-async function run(values: Values, start: Found, signal: AbortSignal, update: (found: Found) => void): Promise<void> {
-  let found = start
-  do {
-    const step = await get<SearchStep>(address('/api/messages/search', { ...values, cursor: found.cursor }), signal)
-    const rows = [...found.rows, ...step.rows].sort((a, b) => b.storeTimestamp - a.storeTimestamp)
-    found = { ...step, rows, scanned: found.scanned + step.scanned }
-    update(found)
-  } while (
-    found.remaining !== 0 &&
-    found.scanned - start.scanned < MESSAGES_PER_RUN &&
-    found.rows.length - start.rows.length < PAGE_ROWS
-  )
+/** The sum of the steps so far and the next one. */
+async function step(values: Values, last: SearchStep | undefined, signal: AbortSignal): Promise<SearchStep> {
+  const { rows = [], scanned = 0, cursor } = last ?? {}
+  const next = await get<SearchStep>(address('/api/messages/search', { ...values, cursor }), signal)
+  return {
+    ...next,
+    rows: [...rows, ...next.rows].sort((a, b) => b.storeTimestamp - a.storeTimestamp),
+    scanned: scanned + next.scanned
+  }
 }

@@ -1,49 +1,38 @@
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
 import { counted } from '../../format.js'
-import type { MessageRow, TailStep } from '../types.js'
+import type { TailStep } from '../types.js'
 import { count } from './format.js'
 import { MessageTable } from './message-table.js'
-import { Alert } from './parts.js'
 import { href } from './route.js'
 import { address, get, isWritable } from './server.js'
-import { nextPoll } from './use-api.js'
+import { useReader } from './use-api.js'
+import { useKept } from './use-kept.js'
 
 const POLL_MS = 1_000
 const MAX_ROWS = 200
+
+/** The sum of all polls. */
+interface Seen extends TailStep {
+  readonly arrived: number
+}
 
 /** The messages of a topic or lite topic as they arrive. It joins no group and changes no offsets. */
 export function Tail({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const [topic, liteTopic] = [query.get('topic') ?? '', query.get('liteTopic') || undefined]
   const path = liteTopic === undefined ? '/api/messages/tail' : '/api/lite-topics/tail'
-  const [seen, setSeen] = useState<{ rows: readonly MessageRow[]; arrived: number; skipped: number }>()
-  const [isPaused, setPaused] = useState(false)
-  const [error, setError] = useState<string>()
-  const cursor = useRef<string | undefined>(undefined)
-  useEffect(() => {
-    if (isPaused) return undefined
-    const controller = new AbortController()
-    const { signal } = controller
-    const poll = async (): Promise<void> => {
-      while (!signal.aborted) {
-        try {
-          const step = await get<TailStep>(address(path, { topic, liteTopic, cursor: cursor.current }), signal)
-          cursor.current = step.cursor
-          setSeen(({ rows, arrived, skipped } = { rows: [], arrived: 0, skipped: 0 }) => ({
-            rows: [...step.rows, ...rows].slice(0, MAX_ROWS),
-            arrived: arrived + step.rows.length + step.skipped,
-            skipped: skipped + step.skipped
-          }))
-          setError(undefined)
-        } catch (cause) {
-          if (!signal.aborted) setError((cause as Error).message)
-        }
-        await nextPoll(POLL_MS, signal)
-      }
+  const [isPaused, setPaused] = useKept('paused', false)
+  const read = async (last: Seen | undefined, signal: AbortSignal): Promise<Seen> => {
+    const { rows = [], arrived = 0, skipped = 0, cursor } = last ?? {}
+    const step = await get<TailStep>(address(path, { topic, liteTopic, cursor }), signal)
+    return {
+      ...step,
+      rows: [...step.rows, ...rows].slice(0, MAX_ROWS),
+      arrived: arrived + step.rows.length + step.skipped,
+      skipped: skipped + step.skipped
     }
-    void poll()
-    return () => controller.abort()
-  }, [isPaused])
+  }
+  const reader = { source: path, read, wantsMore: () => !isPaused, everyMs: POLL_MS, isKept: true }
+  const { data: seen } = useReader(reader, isPaused)
 
   return (
     <>
@@ -51,7 +40,6 @@ export function Tail({ query }: { readonly query: URLSearchParams }): JSX.Elemen
         Live tail of {liteTopic !== undefined && `${liteTopic} in `}
         <a href={href('topic', { topic })}>{topic}</a>
       </h1>
-      <Alert error={error} />
       {seen !== undefined && (
         <>
           <p class="tools">

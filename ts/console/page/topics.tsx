@@ -2,17 +2,18 @@ import type { JSX } from 'preact'
 import { exactSpan, size } from '../../format.js'
 import type { Page, TopicDetails, TopicQueue, TopicRow, TopicStorage } from '../types.js'
 import { ago, count, rate } from './format.js'
+import { total } from './freshness.js'
 import { List, Search, filterList, useList } from './list.js'
 import { LiteTopics } from './lite-topics.js'
 import { TopicActions } from './messages.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, Table } from './parts.js'
+import { Facts, Nothing, Table } from './parts.js'
 import { href } from './route.js'
 import { address } from './server.js'
 import { useApi } from './use-api.js'
 
-const STORAGE: readonly (readonly [title: string, text: (storage: TopicStorage) => string])[] = [
-  ['Size', ({ bytes }) => size(bytes)],
+const STORAGE: readonly (readonly [title: string, text: (storage: TopicStorage) => JSX.Element | string])[] = [
+  ['Size', ({ bytes }) => total(bytes, size)],
   ['Retention', ({ retentionsMs }) => retentionsMs.map(exactSpan).join(', ')],
   ['Oldest message', ({ oldestTimestamp }) => ago(oldestTimestamp)]
 ]
@@ -27,8 +28,8 @@ const COLUMNS: readonly Column<TopicRow>[] = [
       </>
     )
   },
-  { title: 'Messages', kind: 'number', cell: ({ stats }) => ('error' in stats ? '–' : count(stats.messages)) },
-  { title: 'In/s', kind: 'number', cell: ({ stats }) => ('error' in stats ? '–' : rate(stats.putTps)) },
+  { title: 'Messages', kind: 'number', cell: ({ stats }) => ('error' in stats ? '–' : total(stats.messages)) },
+  { title: 'In/s', kind: 'number', cell: ({ stats }) => ('error' in stats ? '–' : total(stats.putTps, rate)) },
   ...STORAGE.map(([title, text]): Column<TopicRow> => ({
     title,
     kind: 'number',
@@ -45,14 +46,14 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     title: 'Queues',
     kind: 'number',
     isMinor: true,
-    cell: ({ stats }) => ('error' in stats ? '–' : count(stats.queues))
+    cell: ({ stats }) => ('error' in stats ? '–' : total(stats.queues))
   }
 ]
 
 /** Topics by name. */
 export function Topics({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const values = { search: query.get('search') ?? '', all: query.get('all') === 'true' }
-  const { data, error } = useList<Page<TopicRow>>('/api/topics', values, 5_000)
+  const { data } = useList<Page<TopicRow>>('/api/topics', values, 5_000)
   return (
     <>
       <h1>Topics</h1>
@@ -67,7 +68,6 @@ export function Topics({ query }: { readonly query: URLSearchParams }): JSX.Elem
           Include system topics
         </label>
       </div>
-      <Alert error={error} />
       <List
         columns={COLUMNS}
         page={data}
@@ -100,18 +100,17 @@ const PRIORITY: Column<TopicQueue> = {
 /** One topic with its queues and groups. */
 export function Topic({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const topic = query.get('topic') ?? ''
-  const { data, error } = useApi<TopicDetails>(address('/api/topic', { topic }), 5_000)
+  const { data } = useApi<TopicDetails>(address('/api/topic', { topic }), 5_000)
   const storage = data?.stats.storage
   return (
     <>
       <h1>{topic}</h1>
-      <Alert error={error} />
       {data !== undefined && (
         <>
           <Facts
             facts={[
-              ['Messages', count(data.stats.messages)],
-              ['In/s', rate(data.stats.putTps)],
+              ['Messages', total(data.stats.messages)],
+              ['In/s', total(data.stats.putTps, rate)],
               ...(storage ? STORAGE.map(([title, text]) => [title, text(storage)] as const) : []),
               ['Last message', ago(data.stats.lastTimestamp)]
             ]}
@@ -124,7 +123,7 @@ export function Topic({ query }: { readonly query: URLSearchParams }): JSX.Eleme
           </p>
           {data.isParent && <LiteTopics topic={topic} query={query} />}
           <h2>Groups</h2>
-          {data.groups.length === 0 && <p class="quiet">No group consumes this topic.</p>}
+          {data.groups.length === 0 && <Nothing text="No group consumes this topic." />}
           <ul class="names">
             {data.groups.map(group => (
               <li key={group}>
