@@ -143,6 +143,7 @@ export class Admin {
    * @returns the changes that this call has made, or with `dryRun` those that it would make
    * @throws InvalidArgumentError for a mistake, and for a deletion or a loss of messages without `allowDeletions`
    * @throws InvalidArgumentError for a change of queues that would reorder the keys of an orderly group, without `force`
+   * @throws RouteError if a broker stays absent for 10 s. If the others need no change, it only warns of that broker
    * @throws NotSupportedError for quotas, schedules, group limits and a topic's retention on Apache's brokers
    */
   apply(declaration: UntypedDeclaration, options?: ApplyOptions<UntypedKind>): Promise<AppliedChange<UntypedKind>[]>

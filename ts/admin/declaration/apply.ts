@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { InvalidArgumentError, RocketMQError, excerpt, hasCause } from '../../errors.js'
 import { suggestion } from '../../options.js'
 import type { AccessChange } from '../cluster-state/access.js'
+import { AbsentBrokerError, inPart } from '../requests/roster.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import { describeGroups, groupEntry } from './groups.js'
 import { type Path, located, mistake } from './paths.js'
@@ -53,8 +54,29 @@ export async function apply(
   const made = new Map<Entry, AppliedChange<AnyKind>[]>(entries.map(entry => [entry, []]))
   // Declarations are applied when a cluster starts, so its masters may not even be elected yet.
   const wait = { timeoutMs: MASTER_WAIT_MS, awaitsMissingMaster: true }
-  await whileMasterMoves(wait, () => applyEntries(admin, made, options, warn))
+  await whileMasterMoves(wait, async isRepeat => {
+    try {
+      await applyEntries(admin, made, options, warn)
+    } catch (error) {
+      // Services apply their declaration at each start, and must be able to start while one of several masters is down.
+      const mayGoOn = error instanceof AbsentBrokerError && !isRepeat && options.dryRun !== true
+      if (!mayGoOn || !(await holdsOnRunning(admin, entries, options, warn))) throw error
+      warn(`the running brokers are as declared, but ${error.message}`)
+    }
+  })
   return [...made.values()].flat()
+}
+
+/** Whether nothing is to be changed on the brokers that can be asked. */
+async function holdsOnRunning(
+  admin: AdminParts,
+  entries: readonly Entry[],
+  options: ApplyOptions<AnyKind>,
+  warn: (warning: string) => void
+): Promise<boolean> {
+  const planned = new Map<Entry, AppliedChange<AnyKind>[]>(entries.map(entry => [entry, []]))
+  await inPart(() => applyEntries(admin, planned, { ...options, dryRun: true }, warn))
+  return planned.values().every(changes => changes.length === 0)
 }
 
 /** Adds the changes of each entry to its list. */

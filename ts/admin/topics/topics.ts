@@ -96,10 +96,17 @@ export class TopicAdmin {
     return this.#requests.route(topic, options)
   }
 
-  /** The offset ranges of a topic's queues. For a static topic, these are the physical queues. @throws RouteError if it does not exist */
-  async stats(topic: string, options: AdminCallOptions = {}): Promise<TopicStats> {
+  /**
+   * The offset ranges of a topic's queues. For a static topic, these are the physical queues.
+   *
+   * @param options `cluster` and `brokers` limit it to those brokers
+   * @throws RouteError if it does not exist
+   */
+  async stats(topic: string, options: BrokerChoice = {}): Promise<TopicStats> {
     checkTopic(topic)
-    const brokers = await this.#requests.mastersOf(topic, options)
+    const brokers = await (isChosen(options)
+      ? this.#requests.chosen(options)
+      : this.#requests.mastersOf(topic, options))
     const responses = await Promise.all(
       brokers.map(async ({ address }) => {
         const { body } = await this.#requests.invoke(

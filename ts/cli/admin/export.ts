@@ -24,6 +24,7 @@ import { offsetRanges, withTimeRange } from './time-range.js'
 interface Options extends AdminCommandOptions, TimeRange {
   readonly topic: string
   readonly output?: string
+  readonly broker?: readonly string[]
 }
 
 /** Lines are written in chunks of about this many characters. */
@@ -44,6 +45,7 @@ export function exportCommand(terminal: Terminal): Command {
     changeCommand('export', 'export a topic as JSON Lines').requiredOption('-t, --topic <topic>', 'topic')
   )
     .option('-o, --output <file>', 'write to this file, replacing it when complete (default: standard output)')
+    .option('-b, --broker <broker...>', 'only the messages on these brokers')
     .addHelpText('after', NOTES)
     .action((options: Options) => run(terminal, options))
 }
@@ -83,7 +85,7 @@ async function writeFile(terminal: Terminal, path: string, chunks: AsyncIterable
 
 async function* chunksOf(terminal: Terminal, admin: Admin, options: Options): AsyncGenerator<string, void, void> {
   const { topic, output } = options
-  const ranges = await waitOut(FIRST_CONTACT_MS, () => offsetRanges(admin, topic, options))
+  const ranges = await waitOut(FIRST_CONTACT_MS, () => offsetRanges(admin, topic, options, options.broker))
   const total = ranges.reduce((sum, { from, to }) => sum + to - from, 0)
   using bar = new ProgressBar(terminal.stderr, grouped)
   // The bar would mix with the messages.

@@ -27,9 +27,10 @@ export function withTimeRange(command: Command): Command {
 export async function offsetRanges(
   admin: Admin,
   topic: string,
-  { begin, end }: TimeRange
+  { begin, end }: TimeRange,
+  brokers?: readonly string[]
 ): Promise<{ queue: MessageQueue; from: number; to: number }[]> {
-  const queues = await queueBounds(admin, topic)
+  const queues = await queueBounds(admin, topic, brokers)
   return Promise.all(
     queues.map(async ({ queue, minOffset, maxOffset }) => {
       const [from, to] = await Promise.all([
@@ -41,11 +42,15 @@ export async function offsetRanges(
   )
 }
 
-async function queueBounds(admin: Admin, topic: string): Promise<readonly Omit<QueueStats, 'lastUpdateTimestamp'>[]> {
+async function queueBounds(
+  admin: Admin,
+  topic: string,
+  brokers: readonly string[] | undefined
+): Promise<readonly Omit<QueueStats, 'lastUpdateTimestamp'>[]> {
   try {
-    return (await admin.topics.stats(topic)).queues
+    return (await admin.topics.stats(topic, { brokers })).queues
   } catch (error) {
-    if (!(error instanceof NotSupportedError)) throw error
+    if (!(error instanceof NotSupportedError) || brokers !== undefined) throw error
   }
   // Apache's proxy serves no administration, but it does serve the requests of a consumer.
   const queues = storedQueues(topic, await admin.topics.route(topic)).sort(compareMessageQueues)
