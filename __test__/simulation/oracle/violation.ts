@@ -35,6 +35,7 @@ const RULES = {
   status: "a message's status is what its group has done with it",
   scheduled: 'each due time of a schedule fires once, or is counted as missed, and no other time fires',
   confirmed: 'a confirmed change holds after a failover',
+  whole: 'an answer of Admin covers all masters, and so does a deletion that has ended',
   shared: 'all replica groups come to have the same topics and consumer groups',
   replicas: 'healthy replicas come to have the same log, queue offsets, topics and groups',
   healthy: 'a producer is healthy again after the faults, without a send',

@@ -10,6 +10,7 @@ import { INDEX, pick, step } from './define.js'
 import { type Fault, FaultRun } from './fault-run.js'
 import { startBroker, stopBroker } from './recovery.js'
 import { TOPIC_STEPS } from './topics.js'
+import { answersNameAbsent } from './whole-answers.js'
 
 const ARGS = fc.record({
   index: INDEX,
@@ -32,6 +33,7 @@ function restartStep(stop: (world: World, machine: Machine) => Promise<unknown>)
   return faultStep(2, (world, index) => {
     const away = pick(world.cluster.machines, index)!
     const end = async (): Promise<void> => {
+      await answersNameAbsent(world, SERVICE_TOPIC, away.name)
       await startBroker(world, away)
       world.model.masterChanged()
     }

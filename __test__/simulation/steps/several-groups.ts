@@ -18,6 +18,7 @@ import { SENDS, withSends } from './disturbances.js'
 import { confirm, drain, startBroker, stopBroker } from './recovery.js'
 import { send, track } from './sends.js'
 import { TOPIC, deleteTopic, ensureTopic } from './topics.js'
+import { whileDeleting } from './whole-answers.js'
 
 const HOW = fc.constantFrom('kill', 'kill', 'stop')
 
@@ -120,12 +121,15 @@ export const SEVERAL_GROUPS_STEPS = {
       const { model, nodes } = world
       await startAllNodes(world)
       const { node } = nodes.masters.get(pick(nodes.brokers, masterOf)!)!
-      await withSends(world, sends, async () => {
-        await takeDown(world, node, how)
-        if (returnsAtOnce) await startBroker(world, node)
+      const outage = () =>
+        withSends(world, sends, async () => {
+          await takeDown(world, node, how)
+          if (returnsAtOnce) await startBroker(world, node)
+        })
+      await whileDeleting(world, outage, async () => {
+        model.masterChanged()
+        await sendsAreAccepted(world)
       })
-      model.masterChanged()
-      await sendsAreAccepted(world)
     }
   ),
 

@@ -1,4 +1,5 @@
 import * as fc from 'fast-check'
+import { RouteError } from '../../../ts/index.js'
 import { PRIORITY_TOPIC, TOPICS } from '../model/model.js'
 import { Topic } from '../model/topic.js'
 import { dueMessagesAreStored } from '../oracle/convergence.js'
@@ -43,12 +44,19 @@ export async function ensureTopic(world: World, name: string, queues = 3): Promi
   return topics.get(name)!
 }
 
+/** As an operator does it: until the call succeeds, or says that there is no such topic. */
+export async function deleteUntilDone({ admin, wait }: World, name: string): Promise<void> {
+  await wait.retry(`deleting topic ${name}`, () =>
+    admin.topics.delete(name).catch((error: unknown) => {
+      if (!(error instanceof RouteError && error.reason === 'notFound')) throw error
+    })
+  )
+}
+
 export async function deleteTopic(world: World, topic: Topic): Promise<void> {
   const { name } = topic
   world.model.rebalancedAt = world.model.next()
-  await confirm(world, `deleting topic ${name}`, async () => {
-    if (await brokerHas(world, name)) await world.admin.topics.delete(name)
-  })
+  await deleteUntilDone(world, name)
   world.model.topicDeleted(topic)
 }
 

@@ -3,12 +3,11 @@
  * keeper, which reports who lacks it. Apache's brokers and separate brokers each have their own state, and get the
  * change one by one.
  */
-import { RocketMQError, toError } from '../../errors.js'
+import { ConnectionError, RocketMQError, TimeoutError, toError } from '../../errors.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import type { AdminRequests, BrokerAt, BrokerChoice } from '../requests/requests.js'
-import { hasMaster } from '../requests/requests.js'
 import { isNativeBroker } from '../servers/runtime-info.js'
 import {
   BelowFloorError,
@@ -214,17 +213,31 @@ class Delivery {
 }
 
 /**
- * One of the chosen masters, a healthy one if possible, for reading the state that they all have.
+ * One of the chosen masters, one that responds if possible, for reading the state that they all have.
  *
- * @throws RouteError if a broker is down that has a state of its own
+ * @throws RouteError, ConnectionError or TimeoutError if a broker is down that has a state of its own
  */
 export async function anyMaster(requests: AdminRequests, where: BrokerChoice): Promise<BrokerAt> {
   const { names, masters } = await choose(requests, where)
-  if (masters.length === names.length) return requests.instance.health.preferred(masters)[0]!
+  if (masters.length === 1 && names.length === 1) return masters[0]!
   const found = await findKeepers(requests, masters, names, where)
   const following = found.flatMap(({ keeper }) => keeper?.brokerNames ?? [])
-  const needed = (await requests.cluster(where)).filter(each => hasMaster(each) || !following.includes(each.brokerName))
-  return requests.instance.health.preferred(await requests.mastersAmong(needed, 'shared', where))[0]!
+  for (const { master, error } of found) {
+    const isSilent = error instanceof TimeoutError || error instanceof ConnectionError
+    if (isSilent && !following.includes(master.brokerName)) throw error
+  }
+  if (masters.length < names.length) {
+    const brokers = await requests.cluster(where)
+    await requests.mastersAmong(
+      brokers.filter(({ brokerName }) => !following.includes(brokerName)),
+      'shared',
+      where
+    )
+  }
+  const isResponding = (master: BrokerAt): boolean => found.some(each => each.master === master && !each.error)
+  return (
+    masters.find(isResponding) ?? requests.instance.health.preferred(masters)[0] ?? (await requests.chosen(where))[0]!
+  )
 }
 
 /** The keepers of the chosen brokers, and the brokers that lack their state or could not be asked. */

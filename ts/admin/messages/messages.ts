@@ -78,14 +78,18 @@ export class MessageAdmin {
     this.#clients = clients
   }
 
-  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. */
-  find<Topic extends AnyTopic = AnyTopic>(
+  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. @throws RouteError if an absent broker may have it */
+  async find<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     id: string,
     { signal }: AdminCallOptions = {}
   ): Promise<MessageExt | undefined> {
     checkTopic(nameOf(topic))
-    return findMessage(this.#requests.instance, nameOf(topic), id, checkedSignal(signal))
+    const { route } = await this.#requests.place(nameOf(topic), { signal })
+    if (route === undefined) await this.#requests.route(nameOf(topic), { signal })
+    const found = await findMessage(this.#requests.instance, nameOf(topic), id, checkedSignal(signal))
+    if (found === undefined) await this.#requests.route(nameOf(topic), { signal })
+    return found
   }
 
   /**

@@ -551,7 +551,7 @@ async function supported(who: string, response: Promise<RemotingCommand>): Promi
   }
 }
 
-export function hasMaster({ brokerAddrs }: BrokerData): boolean {
+function hasMaster({ brokerAddrs }: BrokerData): boolean {
   return brokerAddrs.has(MASTER_ID)
 }
 

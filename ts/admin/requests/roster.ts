@@ -27,7 +27,12 @@ export interface Attendance {
 }
 
 /** A call needs a broker that is absent. Unlike a refusal, this is never taken for a detail that may stay unknown. */
-export class AbsentBrokerError extends RouteError {}
+export class AbsentBrokerError extends RouteError {
+  /** Users know only the class that is exported. */
+  override get name(): string {
+    return RouteError.name
+  }
+}
 
 /** A broker that this client has seen. */
 interface Sighting {
