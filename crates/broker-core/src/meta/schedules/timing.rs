@@ -4,6 +4,7 @@ use std::iter::successors;
 
 use chrono::DateTime;
 use croner::Cron;
+use croner::errors::CronError;
 use croner::parser::CronParser;
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
@@ -21,6 +22,17 @@ const MAX_SHIFT: i64 = 2 * 86_400;
 /// The fields of a cron expression before the year, each with the number of its values.
 const FIELDS: [(&str, u64); 6] =
     [("seconds", 60), ("minutes", 60), ("hours", 24), ("days", 31), ("months", 12), ("weekdays", 7)];
+
+/// All fields of a cron expression, each with the values that it takes.
+const FIELD_VALUES: [(&str, &str); 7] = [
+    ("second", "0 to 59"),
+    ("minute", "0 to 59"),
+    ("hour", "0 to 23"),
+    ("day of the month", "1 to 31"),
+    ("month", "1 to 12 or JAN to DEC"),
+    ("weekday", "0 to 7 or SUN to SAT"),
+    ("year", "a year such as 2030"),
+];
 
 /// A cron expression with its time zone, or an interval.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -122,6 +134,31 @@ impl DueTimes {
     }
 }
 
+fn parse_cron(text: &str) -> Result<Cron, CronError> {
+    // Most other schedulers accept `0/5` for `0-59/5`.
+    CronParser::builder().sloppy_ranges(true).build().parse(text)
+}
+
+/// What is wrong with an expression that the parser has refused. Its errors name no field, so each is tried alone.
+fn cron_fault(text: &str) -> Option<String> {
+    if text.contains('@') {
+        return Some("the names are @hourly, @daily, @weekly, @monthly and @yearly".to_owned());
+    }
+    let fields: Vec<_> = text.split_whitespace().collect();
+    let count = fields.len();
+    if !(5..=7).contains(&count) {
+        let order = "minute, hour, day of the month, month and weekday";
+        return Some(format!("it needs the 5 fields {order}, or 6 with the second in front, but has {count}"));
+    }
+    fields.iter().zip(usize::from(count == 5)..).find_map(|(&field, place)| {
+        let mut alone = ["*"; 7];
+        alone[place] = field;
+        let (name, values) = FIELD_VALUES[place];
+        let is_refused = parse_cron(&alone.join(" ")).is_err();
+        is_refused.then(|| format!("its {name} is {field:?}; use {values}, *, a list, a rising range or a step"))
+    })
+}
+
 /// A cron expression in a time zone. Its times are in seconds; a local time is what a clock in UTC would show as the same.
 pub(crate) struct Calendar {
     cron: Cron,
@@ -135,10 +172,10 @@ impl Calendar {
         if text.len() > MAX_CRON_BYTES || !text.is_ascii() {
             return Err(format!("a cron expression has at most {MAX_CRON_BYTES} ASCII characters"));
         }
-        // Most other schedulers accept `0/5` for `0-59/5`.
-        let cron = CronParser::builder().sloppy_ranges(true).build().parse(text);
-        let cron =
-            cron.map_err(|error| format!("the cron expression {text:?} is invalid: {error}", text = excerpt(text)))?;
+        let cron = parse_cron(text).map_err(|error| {
+            let fault = cron_fault(text).unwrap_or_else(|| error.to_string());
+            format!("the cron expression {text:?} is invalid: {fault}", text = excerpt(text))
+        })?;
         // The bundled rules, because Windows and small containers have none, and the replicas' machines may differ.
         let find = |name: &str| {
             let found = TimeZoneDatabase::bundled().get(name).ok().filter(|zone| !zone.is_unknown());
@@ -266,6 +303,23 @@ mod tests {
         let (start, end) = (ms("2027-01-01T00:00"), ms("2037-01-01T00:00"));
         assert_eq!(cron("@daily", "UTC").unwrap().latest(start, end, 1), (vec![end], 3_652));
         assert_eq!(cron("* * * * * *", "UTC").unwrap().latest(start, end, 1), (vec![end], MAX_COUNTED as u64));
+    }
+
+    #[test]
+    fn the_error_for_an_invalid_expression_names_its_field() {
+        let faults = [
+            ("61 * * * *", "its minute is \"61\"; use 0 to 59"),
+            ("61 * * * * *", "its second is \"61\""),
+            ("0 25 * * MON", "its hour is \"25\""),
+            ("0 0 L FOO *", "its month is \"FOO\""),
+            ("0 0 ? * 8", "its weekday is \"8\""),
+            ("* * *", "but has 3"),
+            ("@often", "@daily"),
+        ];
+        for (text, fault) in faults {
+            let error = cron(text, "UTC").err().unwrap();
+            assert!(error.contains(fault), "{error}");
+        }
     }
 
     #[test]
