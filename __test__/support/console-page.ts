@@ -38,6 +38,13 @@ export class ConsolePage {
     await this.page.goto(`${this.served.url}/#/${view}`)
   }
 
+  /** Loads a view in a further window. */
+  async openBeside(view: string): Promise<Page> {
+    const page = await this.#browser.newPage()
+    await page.goto(`${this.served.url}/#/${view}`)
+    return page
+  }
+
   /** Answers the next question of the page, and resolves with its text. Call it before the click that asks. */
   async answer(reply: 'accept' | 'dismiss'): Promise<string> {
     const dialog = await this.page.waitForEvent('dialog')

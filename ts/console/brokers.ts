@@ -50,7 +50,8 @@ async function runtimeOf(admin: Admin, address: string, options: AdminCallOption
     bootTimestamp: number('bootTimestamp'),
     putTps: rate(facts.putTps),
     getTps: rate(facts.getTransferredTps ?? facts.getTransferedTps),
-    putToday: number('msgPutTotalTodayNow') - number('msgPutTotalTodayMorning'),
+    // In spite of its name, this counter runs from the broker's start.
+    putSinceStart: number('msgPutTotalTodayNow'),
     problems: [...(obstacle === undefined ? [] : [obstacle.text]), ...Object.values(brokerProblems(facts))],
     acceptsSends: facts.sendObstacle === '' && facts.brokerRole !== undefined,
     diskRatio: Math.max(0, number('commitLogDiskRatio'), number('consumeQueueDiskRatio')) || null,

@@ -45,15 +45,19 @@ export async function positionsAt(
       const range = reported.get(queue.key) ?? (await rangeOf(admin, queue, options))
       const [min, max] = [range.minOffset.toNumber(), range.maxOffset.toNumber()]
       const newestAt = range.lastUpdateTimestamp > 0 ? range.lastUpdateTimestamp : undefined
-      const search = async (time: number): Promise<number> =>
-        min === max || (newestAt ?? Infinity) < time
-          ? max
-          : (await admin.offsets.search(queue, time, options)).toNumber()
-      const wanted = typeof at === 'number' ? await search(at) : (at?.get(name) ?? max)
+      const end = { queue, name, min, max, offset: max, previousAt: newestAt }
+      const wanted = typeof at === 'number' ? await offsetAt(admin, end, at, options) : (at?.get(name) ?? max)
       const offset = Math.max(min, Math.min(wanted, max))
-      return { queue, name, min, max, offset, previousAt: offset === max ? newestAt : undefined }
+      return offset === max ? end : { ...end, offset, previousAt: undefined }
     })
   )
+}
+
+/** The offset of the first message that was stored at or after a time. @param end the position at the queue's end */
+export async function offsetAt(admin: Admin, end: Position, time: number, options: AdminCallOptions): Promise<number> {
+  const { queue, min, max, previousAt = Infinity } = end
+  if (min === max || previousAt < time) return max
+  return Math.min(max, (await admin.offsets.search(queue, time, options)).toNumber())
 }
 
 /** The stats of a topic need the permission Get, and lack the logical queues of a static topic. */
@@ -65,9 +69,13 @@ async function rangeOf(admin: Admin, queue: MessageQueue, options: AdminCallOpti
   return { queue, minOffset, maxOffset, lastUpdateTimestamp: 0 }
 }
 
-/** The text of a cursor. It is compressed because it travels in URLs, and a topic may have thousands of queues. */
-export function cursorText(offsets: readonly (readonly [name: string, offset: number])[]): string {
-  return deflateRawSync(JSON.stringify(offsets)).toString('base64url')
+/**
+ * The text of a cursor. It is compressed because it travels in URLs, and a topic may have thousands of queues.
+ *
+ * @param earlier its other entries stay, so that a broker which is away for a while continues where it was
+ */
+export function cursorText(offsets: readonly (readonly [name: string, offset: number])[], earlier?: Cursor): string {
+  return deflateRawSync(JSON.stringify([...new Map([...(earlier ?? []), ...offsets])])).toString('base64url')
 }
 
 /** The parameter `cursor`. @throws InvalidArgumentError if it is malformed */

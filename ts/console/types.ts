@@ -84,7 +84,8 @@ export interface BrokerRuntime {
   /** Messages per second, over the last ten seconds. */
   readonly putTps: number
   readonly getTps: number
-  readonly putToday: number
+  /** Messages that it has stored since its start. */
+  readonly putSinceStart: number
   /** What keeps it from accepting sends, stalled background tasks, and dropped messages. */
   readonly problems: readonly string[]
   /** True for a master with replicas that acknowledges sends. */
@@ -318,6 +319,8 @@ export interface TailStep extends Coverage {
   /** Messages that arrived but were not read. */
   readonly skipped: number
   readonly cursor: string
+  /** Set while the topic does not exist. */
+  readonly isMissing?: true
 }
 
 /** One step of a search in bodies. */
@@ -378,6 +381,8 @@ export interface DeadLetterDetails {
 export interface ReplayProgress {
   readonly sent: number
   readonly total: number
+  /** Set if the one dead letter was not sent, because it had been replayed before. */
+  readonly wasReplayed?: true
 }
 
 /** A pending delayed message. */
@@ -444,6 +449,12 @@ export interface ScheduleForm extends Omit<ScheduleRow, 'cluster'> {
   readonly properties: string
   /** Whether a form would keep the message as it is. */
   readonly isEditable: boolean
+}
+
+/** The result of saving a schedule's form. */
+export interface ScheduleSaved {
+  /** Set if nothing was saved, because the schedule that the form edits has been deleted. */
+  readonly wasDeleted?: true
 }
 
 /** The use of one limit on one broker. */

@@ -2,9 +2,11 @@
 import '../../support/background-errors.js'
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { startServer } from '../../../ts/index.js'
-import { startProducer } from '../../support/clients/clients.js'
+import { MessageQueue, NameServer, startServer } from '../../../ts/index.js'
+import { startAdmin, startProducer } from '../../support/clients/clients.js'
 import { ConsolePage, NEEDS_BROWSER } from '../../support/console-page.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 const STALE = /Out of date: this page shows the state of \d{4}-\d\d-\d\d \d\d:\d\d:\d\d/
 
@@ -15,8 +17,7 @@ describe('the console during an outage', NEEDS_BROWSER, () => {
     await producer.send({ topic: 'Orders', body: 'x' })
     await using tab = await ConsolePage.start(server.nameServerAddress)
     const { page } = tab
-    const quotas = await page.context().browser()!.newPage()
-    await quotas.goto(`${tab.served.url}/#/quotas`)
+    const quotas = await tab.openBeside('quotas')
     await quotas.getByText('No quota is in use.').waitFor()
     await tab.open('topic?topic=Orders')
     await page.getByRole('heading', { name: 'Queues' }).waitFor()
@@ -35,6 +36,61 @@ describe('the console during an outage', NEEDS_BROWSER, () => {
       await page.getByText('The cluster cannot be reached').waitFor()
       assert.doesNotMatch(await page.locator('main').innerText(), /^(No |Loading|Out of date)/m, view)
     }
+  })
+
+  it('lists a stopped broker among two, marks the totals without it, and tails it again on its return', async () => {
+    using directory = new TemporaryDirectory()
+    await using nameServer = await NameServer.start({ port: 0 })
+    const cluster = { nameServerAddress: nameServer.address }
+    const nameServers = [nameServer.address]
+    const startWest = () => startServer({ nameServers, dataDir: directory.path, config: { brokerName: 'west' } })
+    await using brokers = new AsyncDisposableStack()
+    brokers.use(await startServer({ nameServers, config: { brokerName: 'east' } }))
+    const west = brokers.use(await startWest())
+    await using admin = await startAdmin(cluster)
+    await until('both are registered', async () => (await admin.brokers.list()).length === 2)
+    await admin.topics.create('Orders', { readQueueNums: 1, writeQueueNums: 1 })
+    await admin.groups.create('billing', { topics: ['Orders'] })
+    const sendTo = async (...brokerNames: string[]): Promise<void> => {
+      await using producer = await startProducer(cluster)
+      for (const body of brokerNames)
+        await producer.send({ topic: 'Orders', body }, new MessageQueue('Orders', body, 0))
+    }
+    await sendTo('east', 'east', 'west')
+    await using tab = await ConsolePage.start(nameServer.address)
+    const { page } = tab
+    const tail = await tab.openBeside('tail?topic=Orders')
+    await tail.getByText('0 new messages').waitFor()
+    await west.shutdown()
+
+    const totals = {
+      'topic?topic=Orders': /^Messagesat least 2$/,
+      topics: /^at least 2$/,
+      'group?group=billing': /^Lagat least 2$/,
+      groups: /^at least 2$/,
+      overview: /^Total lagat least 2$/
+    }
+    for (const [view, total] of Object.entries(totals)) {
+      await tab.open(view)
+      await page.getByText(total).waitFor()
+      assert.match(await page.getByRole('alert').innerText(), /^Incomplete: west cannot be reached/, view)
+    }
+    await tab.open('quotas')
+    await page.getByText('Nothing on the brokers that can be reached.').waitFor()
+    await tab.open('brokers')
+    await page.getByRole('row', { name: /^west/ }).locator('.failure').waitFor()
+
+    await tail.getByText('Incomplete').waitFor()
+    await tail.getByRole('button', { name: 'Pause' }).click()
+    brokers.use(await startWest())
+    await until('it is back', async () => (await admin.brokers.absent()).length === 0)
+    await sendTo('west')
+    await tail.getByRole('button', { name: 'Resume' }).click()
+    await tail.getByText('1 new message', { exact: true }).waitFor()
+    assert.equal(await tail.getByRole('alert').count(), 0)
+    await tab.open('brokers')
+    await page.getByRole('columnheader', { name: 'Stored since start' }).waitFor()
+    assert.equal(await page.getByRole('row', { name: /^west/ }).getByRole('cell').nth(4).innerText(), '1')
   })
 
   it('says that its own server is away, and drops the mark when that is back', async () => {

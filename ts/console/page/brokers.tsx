@@ -37,7 +37,12 @@ const COLUMNS: readonly Column<BrokerRow>[] = [
   { title: 'Cluster', cell: ({ cluster }) => cluster, isMinor: true },
   { title: 'In/s', kind: 'number', cell: ifReported(({ putTps }) => rate(putTps)) },
   { title: 'Out/s', kind: 'number', cell: ifReported(({ getTps }) => rate(getTps)) },
-  { title: 'Stored today', kind: 'number', isMinor: true, cell: ifReported(({ putToday }) => count(putToday)) },
+  {
+    title: 'Stored since start',
+    kind: 'number',
+    isMinor: true,
+    cell: ifReported(({ putSinceStart }) => count(putSinceStart))
+  },
   { title: 'Disk', cell: ifReported(runtime => <Disk runtime={runtime} />) },
   { title: 'Oldest message', isMinor: true, cell: ifReported(({ earliestTimestamp }) => ago(earliestTimestamp)) },
   {

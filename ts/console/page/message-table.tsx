@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { failureText } from '../../admin/dead-letters/failure-reasons.js'
-import type { ListPage, MessagePosition, MessageRow } from '../types.js'
+import type { ListPage, MessageRow } from '../types.js'
 import { time } from './format.js'
 import { List } from './list.js'
 import type { Column } from './parts.js'
@@ -37,8 +37,9 @@ const OPTIONAL_COLUMNS: readonly (Column<MessageRow> & { cell: (row: MessageRow)
 ]
 
 /** What tells the rows of messages apart. */
-export function messageKey({ topic, brokerName, queueId, queueOffset }: MessagePosition): string {
-  return `${topic}@${brokerName}:${queueId}:${queueOffset}`
+export function messageKey({ topic, brokerName, queueId, queueOffset, storeTimestamp }: MessageRow): string {
+  // A tail can outlast its topic, whose offsets then begin again.
+  return `${topic}@${brokerName}:${queueId}:${queueOffset} ${storeTimestamp}`
 }
 
 function columnsOf(rows: readonly MessageRow[] | undefined, extra?: Column<MessageRow>): Column<MessageRow>[] {

@@ -56,7 +56,10 @@ export function Tail({ query }: { readonly query: URLSearchParams }): JSX.Elemen
               {seen.skipped > 0 && `, ${count(seen.skipped)} skipped to keep up`}
             </span>
           </p>
-          <MessageTable rows={seen.rows} empty="Waiting for new messages…" />
+          <MessageTable
+            rows={seen.rows}
+            empty={seen.isMissing ? `Topic ${topic} does not exist. Waiting for it…` : 'Waiting for new messages…'}
+          />
         </>
       )}
     </>
