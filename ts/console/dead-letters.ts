@@ -72,7 +72,7 @@ export async function showDeadLetters(
   }
 }
 
-/** Replays the dead letter at a position, the pending ones of a `reason`, or all pending ones. */
+/** Replays the pending dead letters: all, of a `reason`, or at a position. With `again`, that one need not be pending. */
 export async function replay(
   admin: Admin,
   query: Query,
@@ -83,7 +83,8 @@ export async function replay(
   const options = { onlyGroup: query.optional('onlyGroup') === undefined ? undefined : query.flag('onlyGroup'), signal }
   if (query.optional('queueOffset') !== undefined) {
     const letters = [await messageAt(admin, query, { signal })]
-    return { sent: await admin.messages.replay(group, { ...options, letters, all: true }), total: 1 }
+    const sent = await admin.messages.replay(group, { ...options, letters, all: query.flag('again') })
+    return { sent, total: 1, ...(sent === 0 && { wasReplayed: true }) }
   }
   const filter = (letter: MessageExt): boolean => reasonOf(letter.failure) === reason
   let total = 0

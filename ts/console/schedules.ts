@@ -3,7 +3,7 @@ import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { pageOf } from './pages.js'
 import type { Query } from './query.js'
-import type { ScheduleForm, SchedulePage } from './types.js'
+import type { ScheduleForm, SchedulePage, ScheduleSaved } from './types.js'
 
 /** A page of the schedules of all clusters whose name or topic matches the search. Those with a problem come first. */
 export async function listSchedules(admin: Admin, query: Query, options: AdminCallOptions): Promise<SchedulePage> {
@@ -55,10 +55,15 @@ export async function showSchedule(admin: Admin, query: Query, options: AdminCal
   }
 }
 
-/** Sets a schedule that sends the request's body. Properties are `name=value` in repeated `property` parameters. */
-export async function setSchedule(admin: Admin, query: Query, body: Buffer): Promise<object> {
+/**
+ * Sets a schedule that sends the request's body. Properties are `name=value` in repeated `property` parameters. With
+ * `isNew` it must not exist yet, and with `isEdit` it must.
+ */
+export async function setSchedule(admin: Admin, query: Query, body: Buffer): Promise<ScheduleSaved> {
   const [name, cluster] = [query.text('name'), query.optional('cluster')]
-  if (query.flag('isNew') && (await admin.schedules.get(name, { cluster })) !== undefined)
+  const exists = (await admin.schedules.get(name, { cluster })) !== undefined
+  if (query.flag('isEdit') && !exists) return { wasDeleted: true }
+  if (query.flag('isNew') && exists)
     throw new InvalidArgumentError(`schedule ${name} exists already; choose another name, or edit it from the list`)
   const [topic, cron] = [query.text('topic'), query.optional('cron')]
   // A typo must not create a topic.

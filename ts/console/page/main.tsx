@@ -64,4 +64,15 @@ function App(): JSX.Element {
   )
 }
 
+/**
+ * Drops the second click of a double click on a button. Disabling a button during its request is not enough: the
+ * request may have ended by then, and "Pause" may have become "Resume".
+ */
+function dropRepeatedClick(event: MouseEvent): void {
+  if (event.detail < 2 || !(event.target instanceof HTMLButtonElement)) return
+  event.preventDefault()
+  event.stopPropagation()
+}
+
+addEventListener('click', dropRepeatedClick, { capture: true })
 render(<App />, document.body)

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
 import type { Published, TopicDetails } from '../types.js'
 import { Alert, ReadOnly } from './parts.js'
 import { href } from './route.js'
@@ -11,6 +12,7 @@ export function Publish({ query }: { readonly query: URLSearchParams }): JSX.Ele
   const topic = query.get('topic') ?? ''
   const isParent = useApi<TopicDetails>(address('/api/topic', { topic })).data?.isParent ?? false
   const { result, error, isRunning = false, run } = useAction<Published>()
+  const lastSent = useRef('')
   const submit = (event: SubmitEvent): void => {
     event.preventDefault()
     const { elements } = event.currentTarget as HTMLFormElement
@@ -20,7 +22,12 @@ export function Publish({ query }: { readonly query: URLSearchParams }): JSX.Ele
       .filter(line => line.trim() !== '')
     const place = isParent ? 'liteTopic' : 'orderingKey'
     const values = { topic, tags: text('tags'), keys: text('keys'), [place]: text(place), property }
-    run(post(address('/api/messages/publish', values), { body: text('body') }))
+    const [url, body] = [address('/api/messages/publish', values), text('body')]
+    const message = `${url} ${body}`
+    const isRepeat = result !== undefined && message === lastSent.current
+    if (isRepeat && !confirm('You have just published this message. Publish it again?')) return
+    lastSent.current = message
+    run(post(url, { body }))
   }
   return (
     <>

@@ -8,6 +8,7 @@ import { address, isWritable, post } from './server.js'
 
 const REPUBLISH_QUESTION =
   'Republish to the original topic? Every group that subscribes to it will get the message again.'
+const AGAIN_QUESTION = 'This dead letter was replayed before. Replay it again? It will be delivered once more.'
 
 /** The button that replays dead letters, and its progress. Leaving the page stops the replay; the next one resumes it. */
 export function Replay(properties: {
@@ -30,14 +31,17 @@ export function Replay(properties: {
     if (!onlyGroup && !confirm(REPUBLISH_QUESTION)) return
     const controller = new AbortController()
     const { signal } = controller
-    const onProgress = ({ sent, total }: ReplayProgress): void =>
-      setStatus(`Replayed ${count(sent)} of ${count(total)}`)
+    const onProgress = ({ sent, total, wasReplayed }: ReplayProgress): void =>
+      setStatus(wasReplayed ? 'It was replayed before.' : `Replayed ${count(sent)} of ${count(total)}`)
+    const values = { ...selection, group, ...(!onlyGroup && { onlyGroup }) }
+    const send = (again: boolean): Promise<ReplayProgress> =>
+      post(address('/api/dead-letters/replay', { ...values, again }), { signal, onProgress })
     setRunning(controller)
     setStatus('')
     setError(undefined)
     try {
-      const reach = onlyGroup ? {} : { onlyGroup }
-      await post(address('/api/dead-letters/replay', { ...selection, group, ...reach }), { signal, onProgress })
+      const { wasReplayed } = await send(false)
+      if (wasReplayed && confirm(AGAIN_QUESTION)) await send(true)
     } catch (cause) {
       setError(signal.aborted ? 'The replay was stopped.' : (cause as Error).message)
     }

@@ -1,8 +1,9 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ScheduleForm } from '../types.js'
+import type { ScheduleForm, ScheduleSaved } from '../types.js'
 import { Alert, ReadOnly } from './parts.js'
 import { href } from './route.js'
+import type { Values } from './server.js'
 import { address, isWritable, post } from './server.js'
 import { useAction } from './use-action.js'
 import { useApi } from './use-api.js'
@@ -42,6 +43,16 @@ function Field(properties: {
   )
 }
 
+/** Saves a form and returns to the list. It asks before it brings back a schedule that somebody has deleted. */
+async function save(values: Values, body: string, isNew: boolean): Promise<void> {
+  const url = address('/api/schedules/set', { ...values, isNew, isEdit: !isNew })
+  const { wasDeleted } = await post<ScheduleSaved>(url, { body })
+  if (!wasDeleted) return location.assign(href('schedules'))
+  const warning = `Schedule ${values['name']} was deleted after this form was opened.`
+  if (!confirm(`${warning} Create it again?`)) throw new Error(`${warning} Nothing was saved.`)
+  return save(values, body, true)
+}
+
 function Form({ cluster, given }: { readonly cluster: string; readonly given: Partial<ScheduleForm> }): JSX.Element {
   const [isInterval, setIsInterval] = useState(given.everyMs !== undefined)
   const { error, isRunning = false, run } = useAction<unknown>()
@@ -53,14 +64,12 @@ function Form({ cluster, given }: { readonly cluster: string; readonly given: Pa
     const values = {
       ...Object.fromEntries(names.map(name => [name, input(name)?.value ?? (name === 'name' ? given.name : '')])),
       cluster,
-      isNew: given.name === undefined,
       all: input('all')!.checked,
       property: input('properties')!
         .value.split('\n')
         .filter(line => line.trim() !== '')
     }
-    const saved = post(address('/api/schedules/set', values), { body: input('body')!.value })
-    run(saved.then(() => location.assign(href('schedules', {}))))
+    run(save(values, input('body')!.value, given.name === undefined))
   }
   return (
     <form class="stack" onSubmit={submit}>
