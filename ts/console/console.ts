@@ -113,7 +113,9 @@ export class Console {
       return sendJson(response, 429, { error: 'too many failed logins: try again in a minute' })
     if (login === 'refused') {
       response.setHeader('www-authenticate', 'Basic realm="rocketmq-native", charset="UTF-8"')
-      return sendJson(response, 401, { error: 'this console requires a login' })
+      const isWrong = headers.authorization !== undefined
+      const error = isWrong ? 'the user name or the password is wrong: log in again' : 'this console requires a login'
+      return sendJson(response, 401, { error })
     }
     const pathname = url.replace(/\?.*/s, '')
     const query = new Query(url.slice(pathname.length))

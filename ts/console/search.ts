@@ -1,7 +1,7 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { InvalidArgumentError } from '../errors.js'
-import { cursorText, endOf, positionsAt } from './cursor.js'
+import { cursorOf, cursorText, endOf, positionsAt } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
@@ -18,9 +18,9 @@ const MAX_TEXT_LENGTH = 250
 const CONTEXT_BEFORE = 40
 const EXCERPT_LENGTH = 160
 
-/** One step of a case-insensitive search in message bodies, from the newest message backwards. */
+/** One step of a search in message bodies, from the newest message backwards. It ignores case and white space. */
 export async function search(admin: Admin, query: Query, options: AdminCallOptions): Promise<SearchStep> {
-  const wanted = foldCase(searchText(query))
+  const wanted = searchText(query)
   const positions = await positionsAt(admin, query.text('topic'), endOf(query), options)
   // `reached` is the store time of the oldest message that was read from the queue.
   const queues = positions.map(position => ({ ...position, reached: Infinity }))
@@ -35,23 +35,39 @@ export async function search(admin: Admin, query: Query, options: AdminCallOptio
       next.reached = Math.min(next.reached, message.storeTimestamp)
       bytes += message.bodyLength
       const text = message.body.toString()
-      const at = foldCase(text).indexOf(wanted)
-      if (at >= 0) rows.push({ ...rowOf(message), preview: excerpt(text, at) })
+      const at = comparable(text).indexOf(wanted)
+      if (at >= 0) rows.push({ ...rowOf(message), preview: excerpt(text, placeIn(text, at)) })
     }
     scanned += next.offset - from
     next.offset = from
   } while (rows.length < PAGE_ROWS && scanned < STEP_MESSAGES && bytes < STEP_BYTES && performance.now() < deadlineMs)
   const remaining = queues.reduce((sum, { offset, min }) => sum + offset - min, 0)
-  return { rows, scanned, remaining, cursor: cursorText(queues.map(({ name, offset }) => [name, offset])) }
+  const offsets = queues.map(({ name, offset }) => [name, offset] as const)
+  return { rows, scanned, remaining, cursor: cursorText(offsets, cursorOf(query)) }
 }
 
 /** @throws InvalidArgumentError if it is missing or too long */
 function searchText(query: Query): string {
-  const text = query.text('text')
+  const text = comparable(query.text('text'))
   if (text.length <= MAX_TEXT_LENGTH) return text
   throw new InvalidArgumentError(
     `the search text has ${text.length} characters; the limit is ${MAX_TEXT_LENGTH}: search for a part of it`
   )
+}
+
+/** Without white space, because the page indents JSON, and a search field drops the line breaks of pasted text. */
+function comparable(text: string): string {
+  return foldCase(text).replaceAll(/\s+/g, '')
+}
+
+/** The place in a text of the character that is at `at` in its {@link comparable} form. */
+function placeIn(text: string, at: number): number {
+  let place = at
+  for (const { index, 0: space } of text.matchAll(/\s+/g)) {
+    if (index > place) break
+    place += space.length
+  }
+  return place
 }
 
 /** Lower case with the same length, so that positions stay valid: only İ would grow. The form of Σ depends on its place in a word. */

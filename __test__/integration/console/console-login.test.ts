@@ -5,6 +5,7 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../../ts/index.js'
+import { ask } from '../../support/checks/console.js'
 import { Cli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
@@ -45,6 +46,14 @@ describe('the login of the console', () => {
     }
     assert.equal(await statusOf(`${url}/api/dead-letters/replay?group=g`, undefined, 'POST'), 401)
     assert.doesNotMatch(page.stdout + page.stderr, /sesame|warning/)
+  })
+
+  it('tells a wrong password from a missing one', async () => {
+    await using page = run(['--console-login', 'ops'], 'sesame')
+    await page.untilServing()
+    const [url] = /http:\S+/.exec(page.stdout)!
+    assert.match((await ask(url)).text, /requires a login/)
+    assert.match((await ask(url, { authorization: `Basic ${btoa('ops:guess')}` })).text, /password is wrong/)
   })
 
   it('does not start half configured', async () => {

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
 import type { Curve } from '../types.js'
-import { time } from './format.js'
+import { TIME_ZONE, time } from './format.js'
 
 const HEIGHT = 220
 const SHORTEST_SECONDS = 600
@@ -89,7 +89,10 @@ function optionsFor(element: HTMLElement, { lines, format }: ChartProperties): u
       { ...axis, incrs: STEPS, values: (_plot, values) => values.map(clock) },
       { ...axis, size: 70, values: (_plot, values) => values.map(format) }
     ],
-    series: [{ value: (_plot, seconds) => (seconds === null ? '–' : time(seconds * 1_000)) }, ...series]
+    series: [
+      { label: `Time (${TIME_ZONE})`, value: (_plot, seconds) => (seconds === null ? '–' : time(seconds * 1_000)) },
+      ...series
+    ]
   }
 }
 

@@ -22,9 +22,21 @@ export function percent(ratio: number): string {
   return `${Math.round(ratio * 100)}\u00a0%`
 }
 
-/** Local time to the second; `–` for none. */
+/** The browser's time zone, such as `Europe/Berlin`, for the label of a field that takes a time. */
+export const TIME_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone
+
+/** Local time to the second, with its zone: `2027-01-10 08:00:00 UTC+1`; `–` for none. */
 export function time(ms: number): string {
-  return ms <= 0 ? '–' : localTime(ms)
+  return ms <= 0 ? '–' : `${localTime(ms)} ${zoneAt(ms)}`
+}
+
+/** The offset differs between summer and winter. */
+function zoneAt(ms: number): string {
+  const ahead = -new Date(ms).getTimezoneOffset()
+  if (ahead === 0) return 'UTC'
+  const hours = `UTC${ahead > 0 ? '+' : '-'}${Math.floor(Math.abs(ahead) / 60)}`
+  const minutes = Math.abs(ahead) % 60
+  return minutes === 0 ? hours : `${hours}:${String(minutes).padStart(2, '0')}`
 }
 
 /** How long ago; `–` for never. */

@@ -29,9 +29,14 @@ const STATUS_COLUMNS: readonly Column<MessageStatus>[] = [
 ]
 
 const PROPERTY_COLUMNS: readonly Column<readonly [string, string]>[] = [
-  { title: 'Property', cell: ([name]) => name },
-  { title: 'Value', cell: ([, value]) => value }
+  { title: 'Property', cell: ([name]) => <Verbatim text={name} /> },
+  { title: 'Value', cell: ([, value]) => <Verbatim text={value} /> }
 ]
+
+/** A sender's text, with its spaces and line breaks. */
+function Verbatim({ text }: { readonly text: string }): JSX.Element {
+  return <span class="verbatim">{text}</span>
+}
 
 /** The details of one message. */
 export function Message({ query }: { readonly query: URLSearchParams }): JSX.Element {
@@ -78,8 +83,8 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
               ['Position', `${data.brokerName}, queue ${data.queueId}, offset ${data.queueOffset}`],
               ['Message id', data.msgId],
               ...(data.originalMsgId === undefined ? [] : [['Original id', data.originalMsgId] as const]),
-              ['Keys', data.keys || '–'],
-              ['Tag', data.tags || '–'],
+              ['Keys', <Verbatim key="keys" text={data.keys || '–'} />],
+              ['Tag', <Verbatim key="tags" text={data.tags || '–'} />],
               ['Failed attempts', count(data.reconsumeTimes)]
             ]}
           />

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { localTime } from '../../format.js'
 import type { MessagePage } from '../types.js'
-import { time } from './format.js'
+import { TIME_ZONE } from './format.js'
 import { useList } from './list.js'
 import { MessageList } from './message-table.js'
 import { Alert } from './parts.js'
@@ -41,7 +42,8 @@ export function Messages({ query }: { readonly query: URLSearchParams }): JSX.El
           Body contains <input name="text" value={query.get('text') ?? ''} />
         </label>
         <label>
-          Before <input name="before" type="datetime-local" step="1" value={before > 0 ? localTime(before) : ''} />
+          Before ({TIME_ZONE}){' '}
+          <input name="before" type="datetime-local" step="1" value={before > 0 ? inputTime(before) : ''} />
         </label>
         <button type="submit">Search</button>
       </form>
@@ -74,8 +76,8 @@ function submit(event: SubmitEvent): void {
 }
 
 /** The value format of a `datetime-local` input. */
-function localTime(ms: number): string {
-  return time(ms).replace(' ', 'T')
+function inputTime(ms: number): string {
+  return localTime(ms).replace(' ', 'T')
 }
 
 function Stored({ query }: { readonly query: URLSearchParams }): JSX.Element {

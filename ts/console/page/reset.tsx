@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { counted } from '../../format.js'
 import type { GroupDetails, ResetPlan } from '../types.js'
-import { count } from './format.js'
+import { TIME_ZONE, count } from './format.js'
 import type { Column } from './parts.js'
 import { Alert, Loading, ReadOnly, Table } from './parts.js'
 import { href } from './route.js'
@@ -59,7 +59,7 @@ export function Reset({ group }: { readonly group: string }): JSX.Element {
           </label>
           {target === 'time' && (
             <label>
-              Local time <input name="time" type="datetime-local" step="1" required />
+              Time ({TIME_ZONE}) <input name="time" type="datetime-local" step="1" required />
             </label>
           )}
           <button type="submit">Preview</button>
