@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type MessageExt, MessageQueue, NonRetryableError } from '../../../ts/index.js'
-import { LISTENER_FAILURE, allowInFile } from '../../support/background-errors.js'
+import { LISTENER_FAILURE, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { TestConsumer, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { type PlainMasters, startPlainMasters } from '../../support/servers/plain-masters.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 
-allowInFile(LISTENER_FAILURE)
+allowInFile(LISTENER_FAILURE, OUTAGE)
 
 type Calls = Record<string, (admin: Admin) => Promise<unknown>>
 
@@ -166,7 +166,7 @@ describe('with one of two masters away', () => {
     await admin.topics.create('Chats', { attributes: { 'message.type': 'LITE' } })
     await admin.topics.create('OnlyEast', {}, { brokers: ['east'] })
     for (const user of ['shop', 'leaver']) await admin.access.createUser(user, { password: 'a long secret' })
-    const producer = owned.use(await startProducer(masters, { credentials, onError() {} }))
+    const producer = owned.use(await startProducer(masters, { credentials }))
     for (const queue of [EAST, WEST]) await producer.send({ topic: 'Orders', keys: 'order', body: 'paid' }, queue)
     onWest = (await Array.fromAsync(admin.messages.read(WEST)))[0]!
     const listener = () => Promise.reject(new NonRetryableError('no template'))
@@ -180,9 +180,7 @@ describe('with one of two masters away', () => {
       await until('both are dead letters', async () => (await admin.messages.countDeadLetters('billing')) === 2)
     }
     letterOnWest = (await Array.fromAsync(admin.messages.deadLetters('billing'))).at(-1)!
-    owned.use(
-      await TestConsumer.start(masters, { topic: 'Live', consumerGroup: 'watching', credentials, onError() {} })
-    )
+    owned.use(await TestConsumer.start(masters, { topic: 'Live', consumerGroup: 'watching', credentials }))
   })
 
   /** What a failed change must have left alone. Users, quotas and settings reach the brokers that run. */
@@ -200,7 +198,7 @@ describe('with one of two masters away', () => {
   async function wrongOutcomes(passing: readonly string[], mqClientApiTimeout: number): Promise<string[]> {
     const outcomeOf = async ([name, call]: [string, Calls[string]]) => {
       // A new client has only the name server's word, like a command.
-      await using admin = await startAdmin(masters, { mqClientApiTimeout, credentials, onError() {} })
+      await using admin = await startAdmin(masters, { mqClientApiTimeout, credentials })
       const failure = await call(admin).then(
         () => undefined,
         (error: Error) => error.message

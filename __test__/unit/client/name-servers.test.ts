@@ -311,8 +311,8 @@ describe('a name server that hangs', () => {
     const nameServers = new NameServers(sourceOf([['a:1', 'b:2', 'c:3']]))
     await nameServers.refresh()
     const timeouts: number[] = []
-    remoting.invoke = async (address, _request, { timeoutMs }) => {
-      timeouts.push(timeoutMs)
+    remoting.invoke = async (address, { code }, { timeoutMs }) => {
+      if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC) timeouts.push(timeoutMs)
       throw new TimeoutError(`no answer of ${address}`, timeoutMs)
     }
     await assert.rejects(new NameServerApi(remoting, nameServers).getTopicRoute('T', { timeoutMs: 3_000 }), RouteError)
