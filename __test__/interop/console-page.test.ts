@@ -83,6 +83,6 @@ describe("the page of the console on Apache's broker", NEEDS_BROWSER, () => {
     await tab.page.getByText('Next offset').waitFor()
     await broker[Symbol.asyncDispose]()
     await tab.page.getByText('Out of date').waitFor()
-    await tab.page.getByText('The cluster cannot be reached').waitFor()
+    await tab.page.getByText('A server of the cluster cannot be reached').waitFor()
   })
 })

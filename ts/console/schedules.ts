@@ -7,7 +7,8 @@ import type { ScheduleForm, SchedulePage, ScheduleSaved } from './types.js'
 
 /** A page of the schedules of all clusters whose name or topic matches the search. Those with a problem come first. */
 export async function listSchedules(admin: Admin, query: Query, options: AdminCallOptions): Promise<SchedulePage> {
-  const clusters = [...new Set((await admin.brokers.list(options)).map(({ cluster }) => cluster))]
+  const brokers = await Promise.all([admin.brokers.list(options), admin.brokers.absent(options)])
+  const clusters = [...new Set(brokers.flat().map(({ cluster }) => cluster))]
   const search = query.optional('search')?.toLowerCase() ?? ''
   const errors: Error[] = []
   const lists = await Promise.all(

@@ -8,7 +8,7 @@ import {
   TimeoutError
 } from '../errors.js'
 
-/** The HTTP status for an error. With 503 the page says that the cluster cannot be reached. */
+/** The HTTP status for an error. With 503 the page says that a server of the cluster cannot be reached. */
 export function statusOf(error: Error): number {
   if (isOutage(error)) return 503
   if (error instanceof InvalidArgumentError) return 400

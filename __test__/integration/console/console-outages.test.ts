@@ -12,10 +12,11 @@ const STALE = /Out of date: this page shows the state of \d{4}-\d\d-\d\d \d\d:\d
 
 describe('the console during an outage', NEEDS_BROWSER, () => {
   it('keeps and marks the old figures when the broker stops, and claims nothing about the present', async () => {
-    await using server = await startServer()
-    await using producer = await startProducer(server)
+    await using nameServer = await NameServer.start({ port: 0 })
+    await using server = await startServer({ nameServers: [nameServer.address] })
+    await using producer = await startProducer({ nameServerAddress: nameServer.address })
     await producer.send({ topic: 'Orders', body: 'x' })
-    await using tab = await ConsolePage.start(server.nameServerAddress)
+    await using tab = await ConsolePage.start(nameServer.address)
     const { page } = tab
     const quotas = await tab.openBeside('quotas')
     await quotas.getByText('No quota is in use.').waitFor()
@@ -26,16 +27,21 @@ describe('the console during an outage', NEEDS_BROWSER, () => {
 
     for (const each of [page, quotas]) {
       await each.getByRole('alert').getByText(STALE).waitFor()
-      assert.match(await each.getByRole('alert').innerText(), /^The cluster cannot be reached: /)
+      assert.match(await each.getByRole('alert').innerText(), /^A server of the cluster cannot be reached: /)
     }
     assert.equal(await page.locator('.stale tbody tr').count(), 4)
     assert.doesNotMatch(await quotas.locator('main').innerText(), /No quota is in use/)
 
-    for (const view of ['quotas', 'schedules', 'topics', 'brokers']) {
+    for (const view of ['quotas', 'schedules', 'topics', 'dead-letters']) {
       await tab.open(view)
-      await page.getByText('The cluster cannot be reached').waitFor()
+      await page.getByText('A server of the cluster cannot be reached').waitFor()
       assert.doesNotMatch(await page.locator('main').innerText(), /^(No |Loading|Out of date)/m, view)
     }
+    await tab.open('groups')
+    await page.getByText('Unknown at the moment.').waitFor()
+    await nameServer.shutdown()
+    await tab.open('brokers')
+    await page.getByText('A server of the cluster cannot be reached: no name server responds').waitFor()
   })
 
   it('lists a stopped broker among two, marks the totals without it, and tails it again on its return', async () => {

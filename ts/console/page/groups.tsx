@@ -1,10 +1,9 @@
 import type { JSX } from 'preact'
 import type { GroupPage, GroupRow } from '../types.js'
 import { age, count, rate } from './format.js'
-import { total } from './freshness.js'
+import { total, useReport } from './freshness.js'
 import { List, Search, useList } from './list.js'
 import type { Column } from './parts.js'
-import { Alert } from './parts.js'
 import { Badge } from './problems.js'
 import { href } from './route.js'
 
@@ -54,13 +53,13 @@ function Status({ health }: { readonly health: GroupRow['health'] }): JSX.Elemen
 export function Groups({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
   const { data } = useList<GroupPage>('/api/groups', { search }, 5_000)
+  useReport({ error: data?.error })
   return (
     <>
       <h1>Consumer groups</h1>
       <div class="tools">
         <Search label="Search groups" />
       </div>
-      <Alert error={data?.error} />
       <List
         columns={COLUMNS}
         page={data}

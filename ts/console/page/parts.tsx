@@ -29,8 +29,8 @@ export function Loading(): JSX.Element | null {
 
 /** Says that there is nothing, as far as the data of the view can tell. */
 export function Nothing({ text }: { readonly text: string }): JSX.Element {
-  const { staleSince, absent } = useDoubts()
-  if (staleSince !== undefined) return <p class="quiet">Nothing was listed at that time.</p>
+  const { errors, absent } = useDoubts()
+  if (errors.length > 0) return <p class="quiet">Unknown at the moment.</p>
   return <p class="quiet">{absent.length > 0 ? 'Nothing on the brokers that can be reached.' : text}</p>
 }
 

@@ -67,5 +67,5 @@ async function fail(response: Response): Promise<never> {
   // A proxy in front of the console does not respond in JSON.
   const { error } = (await response.json().catch(() => ({}))) as { readonly error?: string }
   if (error === undefined) throw new Error(`${UNREACHABLE} A proxy has responded with status ${status}.`)
-  throw new Error(status === 503 ? `The cluster cannot be reached: ${error}` : error)
+  throw new Error(status === 503 ? `A server of the cluster cannot be reached: ${error}` : error)
 }
