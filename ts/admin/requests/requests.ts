@@ -396,10 +396,12 @@ export class AdminRequests {
 
   /** Where the name servers say that a topic is. It requires no broker to be there. */
   async place(topic: string, options: AdminCallOptions): Promise<Placement> {
+    const { instance } = this
+    const limits = this.limits(options)
     // In this order: a broker that returns in between is in the route, and our route tells of one that leaves.
     const [attendance, route] = await Promise.all([
       unlessRefused(this.attendance(options, topic)),
-      this.instance.fetchRouteWithMasters(topic, this.limits(options))
+      instance.fetchRouteWithMasters(topic, limits)
     ])
     const { registered = [], absent = [], retired, onlySeen } = attendance ?? {}
     const brokers = new Map(route?.brokerDatas.map(broker => [broker.brokerName, broker]))
