@@ -158,6 +158,14 @@ pub enum StoreError {
         /// How far.
         bytes: u64,
     },
+    /// A page of the key index does not match its checksum. Its file and the later ones are rebuilt from the log.
+    #[error("the key index {} is damaged in the page at byte {offset}, and is rebuilt from the commit log", path.display())]
+    IndexDamaged {
+        /// The file.
+        path: PathBuf,
+        /// Where the page begins.
+        offset: u64,
+    },
     /// The key index cannot take the newest messages, so a lookup could miss them. The indexer keeps trying.
     #[error("the key index lacks the newest messages, and a lookup could miss them; check the disk, and try again")]
     IndexStalled {
@@ -233,7 +241,7 @@ impl StoreError {
 
     /// Whether a lookup was refused because the key index does not cover the log yet.
     pub fn is_index_incomplete(&self) -> bool {
-        matches!(self, Self::IndexBehind { .. } | Self::IndexStalled { .. })
+        matches!(self, Self::IndexBehind { .. } | Self::IndexDamaged { .. } | Self::IndexStalled { .. })
     }
 
     /// The affected file or directory and byte offset; `root` if the error concerns the whole store.
@@ -241,6 +249,7 @@ impl StoreError {
         match self {
             Self::Log(error) => error.place(),
             Self::Io { path, .. } => (path, 0),
+            Self::IndexDamaged { path, offset } => (path, *offset),
             _ => (root, 0),
         }
     }

@@ -426,7 +426,8 @@ impl MessageStore {
     ///
     /// # Errors
     /// [`StoreError::IndexBehind`] or [`StoreError::IndexStalled`] if the index cannot catch up with the log now,
-    /// [`StoreError::Closed`], [`StoreError::Log`] if the index or the log cannot be read.
+    /// [`StoreError::IndexDamaged`] if it keeps finding damaged files, [`StoreError::Closed`], [`StoreError::Log`] if
+    /// the index or the log cannot be read.
     pub fn query<'k>(
         &self,
         topic: &str,

@@ -12,9 +12,11 @@ use std::sync::Arc;
 use rocketmq_env::{Fs, OpenMode, prefetch};
 use rocketmq_log::{LogError, LogReader, io_failed};
 
-use super::file::{IndexFile, Search};
-use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
+use super::file::{IndexFile, ItemPage, Search, slot_value};
+use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES, digest};
 use super::mark::Mark;
+use super::sums::{PAGE_SLOTS, Sums, slot_pages, slots_sum};
+use crate::StoreError;
 use crate::keys::Entry;
 use crate::record::record_head;
 
@@ -22,8 +24,6 @@ use crate::record::record_head;
 const TAIL_ITEMS: usize = 65_536;
 /// Prefetch distance for slots, in items.
 const EXPECTED: usize = 8;
-/// Slots per written page.
-const PAGE_SLOTS: usize = 1_024;
 /// Pages written at once at most.
 const RUN_PAGES: usize = 256;
 
@@ -60,27 +60,33 @@ impl ActiveFile {
         Ok(Self::new(IndexFile::new(path, file, layout, header), slots))
     }
 
-    /// Resumes a file that is not full.
-    pub(super) fn resume(file: IndexFile) -> Result<Self, LogError> {
+    /// Resumes a file that is not full. The pages that have no checksum get one.
+    pub(super) fn resume(mut file: IndexFile) -> Result<Self, StoreError> {
         let mut slots = vec![0; file.layout.slots as usize];
-        let mut bytes = vec![0; PAGE_SLOTS * SLOT_BYTES];
+        let mut buffer = [0; PAGE_SLOTS * SLOT_BYTES];
+        let mut sums = Sums::clone(&file.sums);
+        sums.slots.clear();
         for (page, slots) in slots.chunks_mut(PAGE_SLOTS).enumerate() {
-            let bytes = bytes.get_mut(..slots.len() * SLOT_BYTES).unwrap_or_default();
-            file.read(bytes, page_position(file.layout, page))?;
-            for (slot, bytes) in slots.iter_mut().zip(bytes.as_chunks::<SLOT_BYTES>().0) {
-                let number = u32::try_from(i32::from_be_bytes(*bytes)).unwrap_or(0);
+            let bytes = file.checked_slots(page, &mut buffer, IndexFile::read)?;
+            sums.slots.push(slots_sum(bytes));
+            for (slot, bytes) in slots.iter_mut().zip(bytes.as_chunks().0) {
+                let number = slot_value(*bytes);
                 // Writing zeros would take memory for nothing.
                 if number > 0 && number < file.header.next_item {
                     *slot = number;
                 }
             }
         }
+        file.each_item(sums.next_item..file.header.next_item, |number, item| sums.push(digest(number, &item)))?;
+        file.sums = sums;
         Ok(Self::new(file, slots))
     }
 
     /// Resumes a file whose slots and header cannot be trusted, with the items that `mark` covers. `None` if those are
-    /// damaged. The header is complete only after [`cut_to`](Self::cut_to).
-    pub(super) fn restore(mut file: IndexFile, mark: Mark) -> Result<Option<Self>, LogError> {
+    /// damaged, as their order or the `saved` checksums show. The header is complete only after
+    /// [`cut_to`](Self::cut_to).
+    pub(super) fn restore(mut file: IndexFile, mark: Mark, saved: &Sums) -> Result<Option<Self>, LogError> {
+        let mut sums = Sums::default();
         let mark = mark.confirmed_by(&file)?;
         let mut slots = vec![0; file.layout.slots as usize];
         let (mut slot_count, mut position, mut is_intact) = (0, file.header.begin_physical_offset, true);
@@ -89,11 +95,14 @@ impl ActiveFile {
             is_intact &= item.previous == previous && item.physical_offset >= position;
             slot_count += u32::from(previous == 0);
             position = item.physical_offset;
+            sums.push(digest(number, &item));
+            is_intact &= sums.next_item != saved.next_item || sums.have_items_of(saved);
         })?;
         if !is_intact {
             return Ok(None);
         }
         file.header = Header { slot_count, next_item: mark.written, ..file.header };
+        file.sums = sums;
         let mut restored = Self { mark, ..Self::new(file, slots) };
         // Any slot in the file may name an item that is not kept.
         restored.dirty.fill(true);
@@ -102,7 +111,7 @@ impl ActiveFile {
 
     /// Removes, in memory, the items of the messages at or after `end`. `None` if no item is left, or the last does not
     /// belong to this log.
-    pub(super) fn cut_to(mut self, end: i64, log: &LogReader) -> Result<Option<Self>, LogError> {
+    pub(super) fn cut_to(mut self, end: i64, log: &LogReader) -> Result<Option<Self>, StoreError> {
         let Some(last) = self.remove_from(end)? else { return Ok(None) };
         let Some(record) = record_head(&mut log.cursor(), last.physical_offset)? else { return Ok(None) };
         let header = &mut self.file.header;
@@ -115,9 +124,10 @@ impl ActiveFile {
     }
 
     /// Takes the items at or after `end` out of their slots, newest first, and returns the last of the others.
-    fn remove_from(&mut self, end: i64) -> Result<Option<Item>, LogError> {
+    fn remove_from(&mut self, end: i64) -> Result<Option<Item>, StoreError> {
+        let mut page = ItemPage::default();
         for number in (1..self.file.header.next_item).rev() {
-            let item = self.item_in_tail(number).map_or_else(|| self.file.mapped_item(number), Ok)?;
+            let item = self.item(number, &mut page)?;
             if item.physical_offset < end {
                 return Ok(Some(item));
             }
@@ -129,6 +139,9 @@ impl ActiveFile {
             (self.slots[slot], self.dirty[slot / PAGE_SLOTS]) = (item.previous, true);
             self.file.header.slot_count = self.file.header.slot_count.saturating_sub(u32::from(item.previous == 0));
             self.file.header.next_item = number;
+            if number < self.file.sums.next_item {
+                self.file.sums.pop(&item);
+            }
             self.tail.truncate(self.tail.len().saturating_sub(ITEM_BYTES));
         }
         Ok(None)
@@ -138,9 +151,8 @@ impl ActiveFile {
     /// bring back a mark that covers removed items, and the messages that have taken their places would not be indexed.
     pub(super) fn save_cut(&mut self, fs: &dyn Fs) -> Result<(), LogError> {
         let kept = self.file.header.next_item;
-        let tail_at = self.file.layout.item_position(self.mark.written);
-        self.file.write(&self.tail, tail_at)?;
-        self.tail.clear();
+        self.write_tail()?;
+        self.save_sums(fs);
         // A sync of these may have failed.
         let [from, to] = [self.mark.synced.min(kept), kept].map(|number| self.file.layout.item_position(number));
         self.file.file.write_again(from, to - from).map_err(io_failed("write", &self.file.path, from))?;
@@ -150,8 +162,15 @@ impl ActiveFile {
         self.file.sync(fs)
     }
 
-    fn new(file: IndexFile, slots: Vec<u32>) -> Self {
-        let dirty = vec![false; slots.len().div_ceil(PAGE_SLOTS)];
+    /// Writes the checksums, after all items were written.
+    pub(super) fn save_sums(&self, fs: &dyn Fs) {
+        let are_slots_written = !self.dirty.contains(&true);
+        self.file.sums.save(fs, &self.file.path, &self.file.header, are_slots_written);
+    }
+
+    fn new(mut file: IndexFile, slots: Vec<u32>) -> Self {
+        let dirty = vec![false; slot_pages(file.layout)];
+        file.sums.slots.resize(dirty.len(), 0);
         Self { mark: Mark::synced_to(file.header.next_item), file, slots, dirty, tail: Vec::new() }
     }
 
@@ -219,11 +238,18 @@ impl ActiveFile {
 
     /// Writes the items, their mark, and a header that tells Apache's store to drop the file after an unclean stop.
     pub(super) fn write_items(&mut self) -> Result<(), LogError> {
-        self.file.write(&self.tail, self.file.layout.item_position(self.mark.written))?;
-        self.tail.as_chunks().0.iter().for_each(|bytes| self.mark.add(&Item::decode(bytes)));
-        self.tail.clear();
+        self.write_tail()?;
         self.file.write(&self.file.header.encode(), 0)?;
         self.mark.write(&self.file)
+    }
+
+    fn write_tail(&mut self) -> Result<(), LogError> {
+        self.file.write(&self.tail, self.file.layout.item_position(self.mark.written))?;
+        for bytes in self.tail.as_chunks().0 {
+            self.file.sums.push(self.mark.add(&Item::decode(bytes)));
+        }
+        self.tail.clear();
+        Ok(())
     }
 
     /// Writes the items for a sync, and returns the mark that it will cover. `None` if all are synced.
@@ -258,6 +284,9 @@ impl ActiveFile {
             let slots = self.slots.get(page * PAGE_SLOTS..self.slots.len().min(end * PAGE_SLOTS)).unwrap_or_default();
             bytes.extend(slots.iter().flat_map(|number| number.to_be_bytes()));
             self.file.write(&bytes, page_position(self.file.layout, page))?;
+            for (sum, bytes) in self.file.sums.slots[page..end].iter_mut().zip(bytes.chunks(PAGE_SLOTS * SLOT_BYTES)) {
+                *sum = slots_sum(bytes);
+            }
             self.dirty.get_mut(page..end).unwrap_or_default().fill(false);
             page = end;
         }
@@ -269,16 +298,18 @@ impl ActiveFile {
         Arc::new(self.file)
     }
 
-    pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {
+    pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), StoreError> {
         let last = self.slots.get(self.file.layout.slot_of(search.hash) as usize).copied().unwrap_or(0);
-        search.run(&self.file.header, last, |number| {
-            self.item_in_tail(number).map_or_else(|| self.file.mapped_item(number), Ok)
-        })
+        let mut page = ItemPage::default();
+        search.run(&self.file.header, last, |number| self.item(number, &mut page))
     }
 
-    fn item_in_tail(&self, number: u32) -> Option<Item> {
-        let index = number.checked_sub(self.mark.written)?;
-        self.tail.as_chunks::<ITEM_BYTES>().0.get(index as usize).map(Item::decode)
+    fn item(&self, number: u32, page: &mut ItemPage) -> Result<Item, StoreError> {
+        let index = number.checked_sub(self.mark.written);
+        match index.and_then(|index| self.tail.as_chunks().0.get(index as usize)) {
+            Some(bytes) => Ok(Item::decode(bytes)),
+            None => self.file.checked_item(number, page),
+        }
     }
 }
 

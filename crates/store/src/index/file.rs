@@ -1,6 +1,5 @@
 //! Reading index files.
 
-use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +8,8 @@ use rocketmq_env::{File, Fs, RandomReads};
 use rocketmq_log::{LogError, io_failed, sync_failed};
 
 use super::layout::{HEADER_BYTES, Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
+use super::sums::{self, PAGE_ITEMS, PAGE_SLOTS, Sums};
+use crate::StoreError;
 
 /// An index file that does not change any more.
 #[derive(Debug, Clone)]
@@ -19,6 +20,14 @@ pub(super) struct IndexFile {
     pub(super) reads: Arc<RandomReads>,
     pub(super) layout: Layout,
     pub(super) header: Header,
+    pub(super) sums: Sums,
+}
+
+/// The page of items that was read last, so that a pass over neighbors checks it once.
+#[derive(Default)]
+pub(super) struct ItemPage {
+    numbers: Range<u32>,
+    bytes: Vec<u8>,
 }
 
 /// Items store time in seconds, messages in milliseconds.
@@ -44,7 +53,7 @@ pub(super) struct Search<'a> {
 
 impl IndexFile {
     pub(super) fn new(path: PathBuf, file: Arc<dyn File>, layout: Layout, header: Header) -> Self {
-        Self { path, reads: Arc::new(RandomReads::new(Arc::clone(&file))), file, layout, header }
+        Self { path, reads: Arc::new(RandomReads::new(Arc::clone(&file))), file, layout, header, sums: Sums::default() }
     }
 
     /// Reads the header of an open file.
@@ -82,42 +91,81 @@ impl IndexFile {
         Ok(())
     }
 
-    /// Makes what is written durable, the file's name included.
+    /// Makes what is written durable, the file's name and its saved checksums included.
     pub(super) fn sync(&self, fs: &dyn Fs) -> Result<(), LogError> {
         self.file.sync_all().map_err(sync_failed(&self.path))?;
         let directory = self.path.parent().unwrap_or(Path::new("."));
-        fs.sync_dir(directory).map_err(sync_failed(directory))
+        fs.sync_dir(directory).map_err(sync_failed(directory))?;
+        sums::sync(fs, &self.path);
+        Ok(())
     }
 
-    pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {
-        let slot = self.layout.slot_of(search.hash);
-        let last = self.slot_by(|bytes, offset| self.reads.read_exact_at(bytes, offset), slot)?;
-        search.run(&self.header, last, |number| self.mapped_item(number))
+    pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), StoreError> {
+        if !self.header.matches(search.begin, search.end) {
+            return Ok(());
+        }
+        let slot = self.layout.slot_of(search.hash) as usize;
+        let mut buffer = [0; PAGE_SLOTS * SLOT_BYTES];
+        let slots = self.checked_slots(slot / PAGE_SLOTS, &mut buffer, Self::read_mapped)?;
+        let last = slot_value(slots.as_chunks().0[slot % PAGE_SLOTS]);
+        let mut page = ItemPage::default();
+        search.run(&self.header, last, |number| self.checked_item(number, &mut page))
     }
 
-    /// As [`item`](Self::item), through the mapping.
-    pub(super) fn mapped_item(&self, number: u32) -> Result<Item, LogError> {
-        self.item_by(|bytes, offset| self.reads.read_exact_at(bytes, offset), number)
+    /// The bytes of a page of slots. Fails if they do not match their checksum.
+    pub(super) fn checked_slots<'b>(
+        &self,
+        page: usize,
+        buffer: &'b mut [u8; PAGE_SLOTS * SLOT_BYTES],
+        read: fn(&Self, &mut [u8], u64) -> Result<(), LogError>,
+    ) -> Result<&'b [u8], StoreError> {
+        let first = page * PAGE_SLOTS;
+        let bytes = &mut buffer[..(self.layout.slots as usize - first).min(PAGE_SLOTS) * SLOT_BYTES];
+        let offset = self.layout.slot_position(first as u32);
+        read(self, bytes, offset)?;
+        if self.sums.match_slots(page, bytes) { Ok(bytes) } else { Err(self.damaged_at(offset)) }
+    }
+
+    /// An item, through the mapping. Fails if its page does not match its checksum.
+    pub(super) fn checked_item(&self, number: u32, page: &mut ItemPage) -> Result<Item, StoreError> {
+        if number >= self.sums.next_item {
+            let mut bytes = [0; ITEM_BYTES];
+            self.read_mapped(&mut bytes, self.layout.item_position(number))?;
+            return Ok(Item::decode(&bytes));
+        }
+        if !page.numbers.contains(&number) {
+            let start = number - number % PAGE_ITEMS;
+            let numbers = start.max(1)..self.sums.next_item.min(start + PAGE_ITEMS);
+            let offset = self.layout.item_position(numbers.start);
+            page.numbers = Range::default();
+            page.bytes.resize(numbers.len() * ITEM_BYTES, 0);
+            self.read_mapped(&mut page.bytes, offset)?;
+            if !self.sums.match_items(numbers.start, page.bytes.as_chunks().0.iter().map(Item::decode)) {
+                return Err(self.damaged_at(offset));
+            }
+            page.numbers = numbers;
+        }
+        Ok(Item::decode(&page.bytes.as_chunks().0[(number - page.numbers.start) as usize]))
+    }
+
+    fn damaged_at(&self, offset: u64) -> StoreError {
+        StoreError::IndexDamaged { path: self.path.clone(), offset }
     }
 
     pub(super) fn slot(&self, slot: u32) -> Result<u32, LogError> {
-        self.slot_by(|bytes, offset| self.file.read_exact_at(bytes, offset), slot)
+        let mut bytes = [0; SLOT_BYTES];
+        self.read(&mut bytes, self.layout.slot_position(slot))?;
+        Ok(slot_value(bytes))
     }
 
     pub(super) fn item(&self, number: u32) -> Result<Item, LogError> {
-        self.item_by(|bytes, offset| self.file.read_exact_at(bytes, offset), number)
-    }
-
-    fn slot_by(&self, read: impl Fn(&mut [u8], u64) -> io::Result<()>, slot: u32) -> Result<u32, LogError> {
-        let (mut bytes, offset) = ([0; SLOT_BYTES], self.layout.slot_position(slot));
-        read(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
-        Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
-    }
-
-    fn item_by(&self, read: impl Fn(&mut [u8], u64) -> io::Result<()>, number: u32) -> Result<Item, LogError> {
-        let (mut bytes, offset) = ([0; ITEM_BYTES], self.layout.item_position(number));
-        read(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
+        let mut bytes = [0; ITEM_BYTES];
+        self.read(&mut bytes, self.layout.item_position(number))?;
         Ok(Item::decode(&bytes))
+    }
+
+    fn read_mapped(&self, bytes: &mut [u8], offset: u64) -> Result<(), LogError> {
+        self.reads.read_exact_at(bytes, offset).map_err(io_failed("read", &self.path, offset))
     }
 
     pub(super) fn read(&self, bytes: &mut [u8], offset: u64) -> Result<(), LogError> {
@@ -127,6 +175,11 @@ impl IndexFile {
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<(), LogError> {
         self.file.write_all_at(bytes, offset).map_err(io_failed("write", &self.path, offset))
     }
+}
+
+/// The number of the last item of a slot.
+pub(super) fn slot_value(bytes: [u8; SLOT_BYTES]) -> u32 {
+    u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0)
 }
 
 impl Search<'_> {
@@ -140,8 +193,8 @@ impl Search<'_> {
         &mut self,
         header: &Header,
         last_of_slot: u32,
-        item: impl Fn(u32) -> Result<Item, LogError>,
-    ) -> Result<(), LogError> {
+        mut item: impl FnMut(u32) -> Result<Item, StoreError>,
+    ) -> Result<(), StoreError> {
         if !header.matches(self.begin, self.end) {
             return Ok(());
         }
@@ -149,7 +202,9 @@ impl Search<'_> {
         // Items point to older ones only, so that a damaged file cannot cause a cycle.
         let mut below = header.next_item;
         // A message with the key twice has two consecutive items.
-        let mut looked_at = self.found.last().copied();
+        let mut looked_at = None;
+        // A message's items may span two files, and a search starts over when a file has been rebuilt.
+        let found_from = self.found.last().copied().unwrap_or(i64::MAX);
         while number > 0 && number < below && self.found.len() < self.max_count {
             let item = item(number)?;
             if item.time_diff < 0 {
@@ -161,6 +216,7 @@ impl Search<'_> {
             }
             let place = item.physical_offset;
             if item.hash == self.hash
+                && place < found_from
                 && time.saturating_sub(SECOND_MS) <= self.end
                 && looked_at.replace(place) != Some(place)
                 && (self.is_match)(place)?

@@ -175,3 +175,13 @@ impl Item {
         bytes
     }
 }
+
+/// Mixes an item and its number with one wide multiplication, because every key of every message comes through here.
+pub(super) fn digest(number: u32, item: &Item) -> u64 {
+    let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
+    let place = item.physical_offset.cast_unsigned() ^ 0x9E37_79B9_7F4A_7C15;
+    let key = pair(item.hash.cast_unsigned(), item.previous) ^ 0xBF58_476D_1CE4_E5B9;
+    let rest = pair(number, item.time_diff.cast_unsigned());
+    let product = u128::from(place.wrapping_add(rest.rotate_left(16))) * u128::from(key);
+    product as u64 ^ (product >> 64) as u64
+}

@@ -11,6 +11,7 @@ use super::file::IndexFile;
 use super::layout::Layout;
 use super::mark::Mark;
 use super::scan::Scanner;
+use super::sums::{self, SavedSums, Sums};
 use crate::checkpoint::{INDEX_DISCARDED, StoreCheckpoint};
 use crate::directory::entries;
 use crate::record::record_head;
@@ -52,16 +53,21 @@ impl IndexFiles {
         let (paths, strays) = list(&*fs, &directory)?;
         let (mut good, mut shortened) = (Vec::<Arc<IndexFile>>::new(), None);
         for path in &paths {
-            let Some(file) = open(&*fs, path, layout, OpenMode::ReadWrite)? else { break };
+            let Some(mut file) = open(&*fs, path, layout, OpenMode::ReadWrite)? else { break };
             let before = good.last().map(|file| &**file);
             let overlaps =
                 before.is_some_and(|before| file.header.begin_physical_offset < before.header.end_physical_offset);
             if overlaps || config.message_index_enable && context.follows_gap(&file, before)? {
                 break;
             }
-            if !context.is_good(&file, before)? {
-                shortened = context.restore(file)?;
-                break;
+            let saved = SavedSums::load(&*fs, path, layout);
+            let sums = saved.as_ref().map_or_else(|| Some(Sums::default()), |saved| saved.of_file_with(&file.header));
+            match sums {
+                Some(sums) if context.is_good(&file, before)? => file.sums = sums,
+                _ => {
+                    shortened = context.restore(file, &saved.map(|saved| saved.sums).unwrap_or_default())?;
+                    break;
+                }
             }
             good.push(Arc::new(file));
         }
@@ -80,13 +86,41 @@ impl IndexFiles {
         let reaching = self.good.split_off(kept);
         let files = reaching.iter().map(|file| &**file).chain(active.as_ref().map(ActiveFile::file));
         let mut paths: Vec<_> = files.map(|file| file.path.clone()).collect();
-        let first = reaching.first().map(|file| ActiveFile::resume(IndexFile::clone(file))).transpose()?.or(active);
-        if let Some(first) = first.filter(|first| first.header().begin_physical_offset < end) {
-            self.shortened = first.cut_to(end, log)?;
-        }
+        let shorten = || {
+            let first = reaching.first().map(|file| ActiveFile::resume(IndexFile::clone(file))).transpose()?.or(active);
+            let first = first.filter(|first| first.header().begin_physical_offset < end);
+            first.map_or(Ok(None), |first| first.cut_to(end, log))
+        };
+        self.shortened = match shorten() {
+            Err(damage @ StoreError::IndexDamaged { .. }) => {
+                report(&damage);
+                None
+            }
+            shortened => shortened?,
+        };
         self.bad.extend(paths.drain(usize::from(self.shortened.is_some())..));
         self.settle(checkpoint)?;
         checkpoint.sync()
+    }
+
+    /// Durably removes the files from the one at `first` on, the `active` one among them.
+    pub(super) fn discard_from(
+        &mut self,
+        first: &Path,
+        active: Option<ActiveFile>,
+        checkpoint: &StoreCheckpoint,
+    ) -> Result<(), StoreError> {
+        let kept = self.good.iter().take_while(|file| file.path != first).count();
+        self.bad.extend(self.good.drain(kept..).map(|file| file.path.clone()));
+        self.bad.extend(active.map(|active| active.file().path.clone()));
+        self.settle(checkpoint)?;
+        checkpoint.sync()
+    }
+
+    /// Removes the checksums of the files that are gone.
+    pub(super) fn remove_unused_sums(&self, active: Option<&ActiveFile>) {
+        let files = self.good.iter().map(|file| &**file).chain(active.map(ActiveFile::file));
+        sums::remove_others(&*self.fs, &self.directory, files.map(|file| file.path.as_path()));
     }
 
     /// Durably removes the unusable items and files, and rewinds the checkpoint accordingly.
@@ -108,6 +142,7 @@ impl IndexFiles {
                 self.fs.sync_dir(&self.directory).map_err(sync_failed(&self.directory))?;
             }
         }
+        self.remove_unused_sums(self.shortened.as_ref());
         let on_disk = self.good.iter().rev().find(|file| file.is_full());
         checkpoint.index_flushed(on_disk.map_or(0, |file| file.header.end_timestamp))?;
         // A clean stop has synced this file. If that was Apache's or an earlier release's, no mark says so yet.
@@ -122,6 +157,11 @@ impl IndexFiles {
         let last = files().next_back().map(|last| last.header.end_physical_offset);
         files().filter(|file| Some(file.header.end_physical_offset) == last).map(IndexFile::items_of_last_message).sum()
     }
+}
+
+/// Logs the damage for which files are discarded.
+pub(super) fn report(damage: &StoreError) {
+    tracing::warn!(event = "index_damaged", "{damage}");
 }
 
 /// The files that are named by a time, `yyyyMMddHHmmssSSS`, in order, and the others.
@@ -158,10 +198,14 @@ impl CheckContext<'_> {
     }
 
     /// The file with the items that its mark covers and the log still has, if there are any.
-    fn restore(&self, file: IndexFile) -> Result<Option<ActiveFile>, LogError> {
+    fn restore(&self, file: IndexFile, saved: &Sums) -> Result<Option<ActiveFile>, StoreError> {
         let Some(mark) = self.mark_of(&file)? else { return Ok(None) };
-        let Some(restored) = ActiveFile::restore(file, mark)? else { return Ok(None) };
-        restored.cut_to(self.log.end() as i64, self.log)
+        let Some(restored) = ActiveFile::restore(file, mark, saved)? else { return Ok(None) };
+        match restored.cut_to(self.log.end() as i64, self.log) {
+            // A reader sees this if the writer beside it truncates the file between the two passes.
+            Err(StoreError::IndexDamaged { .. }) => Ok(None),
+            shortened => shortened,
+        }
     }
 
     /// The file's mark, unless a rebuild has discarded the index.

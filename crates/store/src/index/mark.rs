@@ -18,7 +18,7 @@ use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::LogError;
 
 use super::file::IndexFile;
-use super::layout::{Header, ITEM_BYTES, Item};
+use super::layout::{Header, ITEM_BYTES, Item, digest};
 use crate::checkpoint::check_of;
 
 /// How far the items of a file are synced and written. Both are numbers of a next item, as in the header.
@@ -64,10 +64,12 @@ impl Mark {
         self.synced..self.written
     }
 
-    /// Notes that the next item was written.
-    pub(super) fn add(&mut self, item: &Item) {
-        self.sum = self.sum.wrapping_add(digest(self.written, item));
+    /// Notes that the next item was written, and returns its digest.
+    pub(super) fn add(&mut self, item: &Item) -> u64 {
+        let digest = digest(self.written, item);
+        self.sum = self.sum.wrapping_add(digest);
         self.written += 1;
+        digest
     }
 
     /// Notes the end of a sync that began when the mark was `earlier`.
@@ -80,18 +82,8 @@ impl Mark {
     pub(super) fn confirmed_by(self, file: &IndexFile) -> Result<Self, LogError> {
         let mut found = Self::synced_to(self.synced);
         if self.written <= file.layout.items {
-            file.each_item(self.unsynced(), |_, item| found.add(&item))?;
+            file.each_item(self.unsynced(), |_, item| _ = found.add(&item))?;
         }
         Ok(if found == self { self } else { Self::synced_to(self.synced) })
     }
-}
-
-/// Mixes an item and its number with one wide multiplication, because every key of every message comes through here.
-fn digest(number: u32, item: &Item) -> u64 {
-    let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
-    let place = item.physical_offset.cast_unsigned() ^ 0x9E37_79B9_7F4A_7C15;
-    let key = pair(item.hash.cast_unsigned(), item.previous) ^ 0xBF58_476D_1CE4_E5B9;
-    let rest = pair(number, item.time_diff.cast_unsigned());
-    let product = u128::from(place.wrapping_add(rest.rotate_left(16))) * u128::from(key);
-    product as u64 ^ (product >> 64) as u64
 }

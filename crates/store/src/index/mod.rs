@@ -7,7 +7,8 @@
 //!
 //! A file is synced when it is full, and then the checkpoint advances. The file being written has [its own](mark)
 //! checkpoint. After an unclean stop it keeps the items that this covers, and the rest is indexed again from the log in
-//! the background. So is any file that is inconsistent with the log.
+//! the background. So is any file that is inconsistent with the log, or has a page that does not match [its
+//! checksum](sums).
 
 mod active;
 mod check;
@@ -17,6 +18,7 @@ mod load;
 mod mark;
 mod scan;
 mod sizes;
+mod sums;
 #[cfg(test)]
 mod tests;
 
@@ -51,6 +53,8 @@ pub(crate) use sizes::layout_on_disk;
 const INTERVAL: Duration = Duration::from_millis(200);
 /// The most bytes of the log that a query or a clean shutdown waits for the indexer to read.
 const CATCH_UP_BYTES: u64 = 512 * 1024 * 1024;
+/// How many damaged files one operation has rebuilt before it gives up, as on a disk that damages each new file.
+const MAX_REBUILDS: usize = 3;
 
 /// The result of a key lookup. (`QueryOffsetResult`)
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -150,7 +154,7 @@ impl Index {
     fn work(&self) {
         let is_stopping = || self.stopping.load(Ordering::Acquire);
         // Failures are retried, and reported at the latest on a clean shutdown.
-        while !is_stopping() && !self.is_held() && matches!(self.step(), Ok(Some(_))) {
+        while !is_stopping() && !self.is_held() && matches!(self.rebuilding(|| self.step()), Ok(Some(_))) {
             // Housekeeping does this too, but may be busy writing the tails of many queues.
             self.log.files().release_maps(MAPPED_READ_BYTES);
             // Yield: the indexer works in long bursts, while other threads run briefly but depend on each other.
@@ -177,7 +181,7 @@ impl Index {
 
     /// Indexes what is left, and makes all files durable.
     pub(crate) fn close(&self) -> Result<(), StoreError> {
-        match self.catch_up(CATCH_UP_BYTES) {
+        match self.rebuilding(|| self.catch_up(CATCH_UP_BYTES)) {
             // The next start resumes from here.
             Ok(()) | Err(StoreError::IndexBehind { .. }) => self.seal(&mut self.state.lock()),
             Err(error) => Err(error),
@@ -191,6 +195,7 @@ impl Index {
         let fs = Arc::clone(&state.files.fs);
         let Some(active) = &mut state.active else { return Ok(()) };
         let Some(covered) = active.begin_sync()? else { return Ok(()) };
+        active.save_sums(&*fs);
         let file = active.file().clone();
         // Neither the indexer nor queries wait for the disk.
         drop(state);
@@ -227,15 +232,27 @@ impl Index {
         is_match: &mut dyn FnMut(i64) -> Result<bool, LogError>,
     ) -> Result<QueryResult, StoreError> {
         rocketmq_env::event_loop::assert_outside("the key index");
+        let max_count = max_count.min(self.max_count);
+        let hash = key.hash(topic);
+        let mut search = Search { hash, begin, end, max_count, log_start: 0, is_match, found: Vec::new() };
+        let last = self.rebuilding(|| self.search(&mut search))?;
+        let mut physical_offsets = search.found;
+        physical_offsets.sort_unstable();
+        Ok(QueryResult {
+            physical_offsets,
+            index_last_update_timestamp: last.map_or(0, |last| last.end_timestamp),
+            index_last_update_phy_offset: last.map_or(0, |last| last.end_physical_offset),
+        })
+    }
+
+    /// Searches the files, the newest first. Returns the last header.
+    fn search(&self, search: &mut Search<'_>) -> Result<Option<Header>, StoreError> {
         let _uncut = self.uncut.read();
         self.catch_up_for_query()?;
-        let max_count = max_count.min(self.max_count);
-        let log_start = self.log.start() as i64;
-        let hash = key.hash(topic);
-        let mut search = Search { hash, begin, end, max_count, log_start, is_match, found: Vec::new() };
-        let (last, files) = self.search_active(&mut search)?;
+        search.log_start = self.log.start() as i64;
+        let (last, files) = self.search_active(search)?;
         for file in files.iter().rev() {
-            let searched = file.search(&mut search);
+            let searched = file.search(search);
             // Retention may have removed the file during the search, because its messages have left the log.
             if file.header.end_physical_offset < self.log.start() as i64 {
                 break;
@@ -245,13 +262,39 @@ impl Index {
                 break;
             }
         }
-        let mut physical_offsets = search.found;
-        physical_offsets.sort_unstable();
-        Ok(QueryResult {
-            physical_offsets,
-            index_last_update_timestamp: last.map_or(0, |last| last.end_timestamp),
-            index_last_update_phy_offset: last.map_or(0, |last| last.end_physical_offset),
-        })
+        Ok(last)
+    }
+
+    /// Runs `attempt`, and again after discarding a damaged file that it has met. The caller holds no lock.
+    fn rebuilding<T>(&self, mut attempt: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+        let mut rebuilds = 0;
+        loop {
+            let outcome = attempt();
+            let Err(damage) = &outcome else { return outcome };
+            if !matches!(damage, StoreError::IndexDamaged { .. }) || rebuilds == MAX_REBUILDS {
+                return outcome;
+            }
+            self.discard(damage)?;
+            rebuilds += 1;
+        }
+    }
+
+    /// Removes a damaged file and all later ones, whose keys the indexer then takes from the log again.
+    fn discard(&self, damage: &StoreError) -> Result<(), StoreError> {
+        let _alone = self.uncut.write();
+        let state = &mut *self.state.lock();
+        let (path, _) = damage.place(&state.files.directory);
+        let path = path.to_owned();
+        let is_active = state.active.as_ref().is_some_and(|active| active.file().path == path);
+        // Another query may have met the same damage first.
+        if !is_active && state.files.good.iter().all(|file| file.path != path) {
+            return Ok(());
+        }
+        load::report(damage);
+        let outcome = state.files.discard_from(&path, state.active.take(), &self.checkpoint);
+        // Also after a failure, so that the indexer knows what the files lack.
+        state.resume();
+        outcome
     }
 
     /// Searches the file being written. Returns the last header, and the other files if they are to be searched.
@@ -281,6 +324,9 @@ impl Index {
             Ok(())
         });
         good.drain(..removed);
+        if removed > 0 {
+            state.files.remove_unused_sums(state.active.as_ref());
+        }
         outcome.map_err(|error: LogError| error.into())
     }
 
@@ -301,7 +347,7 @@ impl Index {
 
     /// Indexes all that the log has now.
     pub(crate) fn build(&self) -> Result<(), StoreError> {
-        self.catch_up(u64::MAX)
+        self.rebuilding(|| self.catch_up(u64::MAX))
     }
 
     /// Fails unless all that the log has now is indexed, because a query would miss messages.
@@ -309,7 +355,7 @@ impl Index {
         // A read-only store has stopped its indexer, so a later query would find the index as far behind.
         let max_bytes = if self.stopping.load(Ordering::Acquire) { u64::MAX } else { CATCH_UP_BYTES };
         self.catch_up(max_bytes).map_err(|error| match error {
-            StoreError::IndexBehind { .. } | StoreError::Closed => error,
+            StoreError::IndexBehind { .. } | StoreError::IndexDamaged { .. } | StoreError::Closed => error,
             error => StoreError::IndexStalled { source: Box::new(error) },
         })
     }
@@ -402,6 +448,7 @@ impl Index {
     fn seal(&self, state: &mut State) -> Result<(), StoreError> {
         state.active.as_mut().map_or(Ok(()), ActiveFile::write)?;
         let Some(active) = state.active.take() else { return Ok(()) };
+        active.save_sums(&*state.files.fs);
         if let Err(error) = active.file().sync(&*state.files.fs) {
             // Its state on disk is unknown. It still serves queries, and the next start checks its items.
             self.health.require_recovery(&error);

@@ -83,7 +83,7 @@ fn a_file_that_apache_left_is_gone_on_with_and_searched() {
     assert_eq!((loaded.is_full(), loaded.items_of_last_message().unwrap()), (false, 1));
     let mut active = ActiveFile::resume(loaded.clone()).unwrap();
     assert_eq!(active.append_all(&[Entry { hash: entry(12).hash, physical_offset: 9_999, ..entry(16) }]), 1);
-    let found = |hash, search: &dyn Fn(&mut Search<'_>) -> Result<(), LogError>| {
+    let found = |hash, search: &dyn Fn(&mut Search<'_>) -> Result<(), StoreError>| {
         let is_match = &mut |_| Ok(true);
         let mut found =
             Search { hash, begin: 0, end: i64::MAX, max_count: 9, log_start: 0, is_match, found: Vec::new() };

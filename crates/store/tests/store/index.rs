@@ -355,7 +355,7 @@ fn a_truncation_keeps_the_keys_before_it_and_no_power_cut_brings_back_the_others
 }
 
 #[test]
-fn damage_in_an_unfinished_file_hides_no_message_or_is_reported() {
+fn damage_in_an_unfinished_file_hides_no_message() {
     let fixture = Fixture::new();
     let store = fixture.open_large();
     let places = put_keyed(&store, 0..10);
@@ -364,15 +364,85 @@ fn damage_in_an_unfinished_file_hides_no_message_or_is_reported() {
     for at in (0..item_at(2)).chain(item_at(20)..item_at(22)).chain(item_at(40)..item_at(41)) {
         let damaged = Fixture { fs: fixture.fs.fork(), ..Fixture::new() };
         damaged.fs.corrupt(&damaged.last_file(), at, 0x10).unwrap();
-        let before = verify(&large(), &damaged.fs.process(), |_, _| ()).unwrap();
         let store = damaged.open_large();
         let is_complete = (0..10).all(|number| find(&store, &format!("ID{number:030}")) == [places[number]]);
         store.close().unwrap();
         let after = verify(&large(), &damaged.fs.process(), |_, _| ()).unwrap();
-        // As in a full file, no checksum covers a synced item.
-        assert!(is_complete && after.fault_count == 0 || at >= item_at(1), "byte {at}: {after:?}");
-        assert!(after.fault_count == 0 || before.fault_count > 0, "byte {at}: {after:?}");
+        assert!(is_complete && after.fault_count == 0, "byte {at}: {after:?}");
     }
+}
+
+#[test]
+fn a_flipped_bit_in_any_byte_of_a_finished_file_hides_no_message() {
+    let fixture = Fixture::new();
+    let store = fixture.open();
+    let places = put_keyed(&store, 0..12);
+    store.close().unwrap();
+    for name in fixture.files() {
+        let path = Path::new("/store/index").join(name);
+        for at in 0..item_at(20) {
+            let damaged = Fixture { fs: fixture.fs.fork(), ..Fixture::new() };
+            damaged.fs.corrupt(&path, at, 1 << (at % 8)).unwrap();
+            let store = damaged.open();
+            assert_found(&store, &places);
+            // The slots of the last file are read once more, for the next key.
+            let all = [places.clone(), put_keyed(&store, 12..13)].concat();
+            assert_found(&store, &all);
+        }
+    }
+}
+
+#[test]
+fn damage_that_verify_reports_is_gone_after_the_lookup_that_meets_it_which_finds_each_message_once() {
+    let fixture = Fixture::new();
+    let store = fixture.open_large();
+    let put = |_| put_tagged(&store, "Topic", 0, b"x", "KEYS\u{1}same\u{2}").unwrap().0.physical_offset;
+    let places: Vec<_> = (0..300).map(put).collect();
+    store.close().unwrap();
+    // In the second page, after the lookup has found messages in the third.
+    fixture.fs.corrupt(&fixture.last_file(), item_at(250) + 1, 8).unwrap();
+    assert!(verify(&large(), &fixture.fs.process(), |_, _| ()).unwrap().fault_count > 0);
+    let store = fixture.open_large();
+    assert_eq!(find(&store, "same"), places[300 - 64..]);
+    store.close().unwrap();
+    fixture.assert_no_faults();
+}
+
+#[test]
+fn a_file_is_kept_if_its_checksums_are_missing_damaged_or_from_before_another_program_appended_to_it() {
+    let fixture = Fixture::new();
+    let store = fixture.open_large();
+    put_keyed(&store, 0..40);
+    store.close().unwrap();
+    let sums = Path::new("/store/indexchecksums").join(&fixture.files()[0]);
+    let earlier = fixture.fs.read(&sums, 1 << 20).unwrap();
+    let store = fixture.open_large();
+    put_keyed(&store, 40..80);
+    store.close().unwrap();
+    let write_earlier = |fs: &FaultFs| fs.open(&sums, OpenMode::CreateTruncate).unwrap().write_all_at(&earlier, 0);
+    assert_eq!(fixture.kept_by_start(|fs| fs.remove_file(&sums).unwrap()), 80);
+    assert_eq!(fixture.kept_by_start(|fs| fs.corrupt(&sums, 50, 1).unwrap()), 80);
+    assert_eq!(fixture.kept_by_start(|fs| write_earlier(fs).unwrap()), 80);
+
+    // The next key gives all of the file checksums again.
+    write_earlier(&fixture.fs).unwrap();
+    let store = fixture.open_large();
+    put_keyed(&store, 80..81);
+    store.close().unwrap();
+    fixture.fs.corrupt(&fixture.last_file(), item_at(4 * 70 + 2) + 1, 8).unwrap();
+    assert_eq!(find(&fixture.open_large(), "order-70").len(), 1);
+}
+
+#[test]
+fn checksums_are_removed_with_their_files() {
+    let fixture = Fixture::new();
+    let store = fixture.open();
+    let places = put_keyed(&store, 0..18);
+    assert_found(&store, &places);
+    store.truncate(places[6]).unwrap();
+    store.close().unwrap();
+    assert_eq!(fixture.files().len(), 2);
+    assert_eq!(fixture.fs.read_dir(Path::new("/store/indexchecksums")).unwrap().len(), 2);
 }
 
 #[test]

@@ -166,6 +166,9 @@ fn a_power_cut_anywhere_in_a_rebuild_leaves_a_store_that_recovers() {
         let mut names: Vec<_> = fs.read_dir(&root.join("index")).unwrap().into_iter().map(|entry| entry.name).collect();
         names.sort();
         fs.corrupt(&root.join("index").join(&names[0]), 40 + 4 * 7 + 20 + 3, 0x40).unwrap();
+        // With checksums the first lookup would repair that file.
+        fs.remove_file(&root.join("indexchecksums").join(&names[0])).unwrap();
+        fs.sync_dir(&root.join("indexchecksums")).unwrap();
         fs.corrupt(&root.join("consumequeue/Topic/0/00000000000000000000"), 27, 0x40).unwrap();
     };
     let mut completed = false;
