@@ -211,11 +211,10 @@ async function listLetters(terminal: Terminal, admin: Admin, group: string, opti
   const rows = top.map(({ count, latest, reason }) => [grouped(count), clock(latest?.timestamp ?? 0), reason])
   for (const line of table(['COUNT', 'LAST FAILED', 'REASON'], rows, terminal.width)) terminal.print(line)
   if (reasons.length > top.length) terminal.print(`and ${counted(reasons.length - top.length, 'more reason')}`)
+  const byReason = Map.groupBy(shown, ({ failure }) => reasonOf(failure))
   for (const { reason, latest } of reasons) {
     for (const wasReplayed of [false, true]) {
-      const letters = shown.filter(
-        ({ failure, offsetMsgId }) => reasonOf(failure) === reason && replayed.has(offsetMsgId) === wasReplayed
-      )
+      const letters = byReason.get(reason)?.filter(({ offsetMsgId }) => replayed.has(offsetMsgId) === wasReplayed) ?? []
       if (letters.length === 0) continue
       terminal.print()
       terminal.print(wasReplayed ? `${reason} (already replayed)` : reason)
