@@ -4,7 +4,7 @@ import { listBrokers, showFailover } from './brokers.js'
 import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
 import { cancelDelayed, listDelayed } from './delayed.js'
 import { listGroups, showGroup } from './groups.js'
-import { listLiteTopics, tailLiteTopic } from './lite-topics.js'
+import { listLiteMessages, listLiteTopics, tailLiteTopic } from './lite-topics.js'
 import { listMessages, showMessage, messageStatus } from './messages.js'
 import type { Monitor } from './monitor.js'
 import { previewReset, reset } from './offsets.js'
@@ -43,6 +43,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
       ['/api/topics', (query, options) => listTopics(admin, query, options)],
       ['/api/topic', (query, options) => showTopic(admin, query, options)],
       ['/api/lite-topics', (query, options) => listLiteTopics(admin, query, options)],
+      ['/api/lite-topics/messages', (query, options) => listLiteMessages(admin, query, options)],
       ['/api/lite-topics/tail', (query, options) => tailLiteTopic(admin, query, options)],
       ['/api/groups', (query, options) => listGroups(admin, monitor, query, options)],
       ['/api/group', (query, options) => showGroup(admin, monitor, query, options)],

@@ -323,6 +323,10 @@ export type ListedLiteTopic = {
    * By the name of the group.
    */
   lag: { [key in string]: number }
+  /**
+   * What a list by lag has sorted it by, and otherwise 0. It was read before `lag`, and may count expired messages.
+   */
+  sortLag: number
 }
 
 /**
@@ -372,7 +376,8 @@ export type Members = {
 export type NextTimer = { queueOffset: number; dueAt: number }
 
 /**
- * The positions of timer messages, by due time. It has nothing of their content, which needs further permissions.
+ * The positions of timer messages, by the slot in which they are due, and then as they were stored. It has nothing of
+ * their content, which needs further permissions.
  */
 export type NextTimers = {
   timers: Array<NextTimer>
@@ -380,6 +385,10 @@ export type NextTimers = {
    * An earlier one may be missing.
    */
   isPartial: boolean
+  /**
+   * Whether a further page follows.
+   */
+  hasMore: boolean
 }
 
 /**

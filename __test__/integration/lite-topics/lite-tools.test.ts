@@ -91,8 +91,19 @@ describe('the tools for lite topics', () => {
     assert.equal(new Set(all.map(({ brokerName }) => brokerName)).size, 2)
     assert.equal(await names({ prefix: 'b' }), 'b1,b2,b3')
     assert.equal(await names({ byLag: true, max: 3, group: 'Listed' }), 'b3,a2,b1')
-    await assert.rejects(names({ byLag: true, after: 'a' }), /no pages/)
-    assert.match(await run('lite ls -t Listed --by-lag --max 1'), /^b3 +5 .* 5 +Listed\n\n1 of 7 lite topics$/m)
+    const byLag: string[] = []
+    for (let after: string | undefined; byLag.length === 0 || after !== undefined;) {
+      const page = await admin.liteTopics.list('Listed', { byLag: true, max: 2, after })
+      byLag.push(...page.liteTopics.map(({ name }) => name))
+      after = page.next
+    }
+    assert.equal(byLag.join(), 'b3,a2,b1,a3,a1,b2,c')
+    assert.match(await run('lite ls -t Listed --by-lag --max 1 --after 5:b3'), /^a2 +4 /m)
+    await assert.rejects(names({ byLag: true, after: 'a' }), /continues after the next of its previous page/)
+    assert.match(
+      await run('lite ls -t Listed --by-lag --max 1'),
+      /^b3 +5 .* 5 +Listed\n\n1 of 7 lite topics; continue with --after 5:b3$/m
+    )
     assert.match(await run('lite show -t Listed a2'), /^Listed +4 /m)
   })
 

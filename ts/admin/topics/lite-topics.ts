@@ -4,7 +4,6 @@ import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue, compareText } from '../../message/message-queue.js'
-import type { ListedLiteTopic } from '../../remoting/bodies.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import { readLiteGroupInfo, readParentInfo } from '../groups/lite-groups.js'
@@ -31,11 +30,15 @@ export interface LiteTopicStats {
 export interface LiteTopicListOptions extends AdminCallOptions {
   /** Only names that begin with this. @default all */
   readonly prefix?: string | undefined
-  /** Only names that sort after this: the `next` of the previous page. Not with `byLag`. @default the first page */
+  /** The `next` of the previous page. Without `byLag` that is a name. @default the first page */
   readonly after?: string | undefined
   /** Reports the lag of this lite group only. @default every lite group of the parent */
   readonly group?: string | undefined
-  /** Sorts by the largest lag of any group, instead of by name. @default false */
+  /**
+   * Sorts by the largest lag of any group, instead of by name. A name whose lag changes between two pages may be on both
+   * or on neither.
+   * @default false
+   */
   readonly byLag?: boolean | undefined
   /** The number of lite topics, from 1 to 10,000. @default 100 */
   readonly max?: number | undefined
@@ -46,7 +49,7 @@ export interface LiteTopicPage {
   /** The lite topics that have the prefix, summed over the brokers. */
   readonly total: number
   readonly liteTopics: readonly LiteTopicStats[]
-  /** The `after` of the next page, which may be empty. Absent on the last page, and with `byLag`. */
+  /** The `after` of the next page, which may be empty. Absent on the last page, and on Apache's broker. */
   readonly next?: string
 }
 
@@ -59,7 +62,13 @@ export interface LiteTopicDetails {
 }
 
 /** The most lite topics that a broker lists at once. */
-export const MAX_LISTED = 10_000
+const MAX_LISTED = 10_000
+
+/** What one broker lists. `sortLag` is what it has sorted a name by, if it can continue after that name. */
+interface BrokerPage {
+  readonly total: number
+  readonly listed: readonly { readonly stats: LiteTopicStats; readonly sortLag?: number }[]
+}
 
 /** The lite topics of a parent topic; `admin.liteTopics`. */
 export class LiteTopicAdmin {
@@ -77,11 +86,9 @@ export class LiteTopicAdmin {
    */
   async list(parent: string, options: LiteTopicListOptions = {}): Promise<LiteTopicPage> {
     checkTopic(parent)
-    const { after, group, byLag = false, max = 100 } = options
+    const { group, byLag = false, max = 100 } = options
     if (!Number.isInteger(max) || max < 1 || max > MAX_LISTED)
       throw new InvalidArgumentError(`max must be a whole number from 1 to ${MAX_LISTED}, not ${quoted(max)}`)
-    if (byLag && after !== undefined)
-      throw new InvalidArgumentError('a list by lag has no pages, so it cannot start after a name: raise max instead')
     if (group !== undefined) checkedGroup(group)
     const brokers = await this.#requests.mastersOf(parent, options)
     const pages = await Promise.all(
@@ -90,14 +97,17 @@ export class LiteTopicAdmin {
       )
     )
     const total = pages.reduce((sum, page) => sum + page.total, 0)
-    const all = pages
-      .flatMap(page => page.liteTopics)
-      .sort((a, b) => (byLag ? largestLag(b) - largestLag(a) : 0) || compareText(a.name, b.name))
-    if (byLag) return { total, liteTopics: all.slice(0, max) }
-    const next = all[max - 1]?.name
+    const sorted = pages
+      .flatMap(page => page.listed)
+      .map(({ stats, sortLag }) => ({ stats, sortLag, lag: byLag ? (sortLag ?? largestLag(stats)) : 0 }))
+      .sort((a, b) => b.lag - a.lag || compareText(a.stats.name, b.stats.name))
+    const cursors = sorted.map(({ stats, lag }) => (byLag ? `${lag}:${stats.name}` : stats.name))
+    const all = sorted.map(({ stats }) => stats)
+    const next = cursors[max - 1]
     if (next === undefined || total === max) return { total, liteTopics: all }
+    if (byLag && sorted.some(({ sortLag }) => sortLag === undefined)) return { total, liteTopics: all.slice(0, max) }
     // The next page starts after this name, so its rows on other brokers belong to this one.
-    return { total, liteTopics: all.filter(({ name }, at) => at < max || name === next), next }
+    return { total, liteTopics: all.filter((_, at) => at < max || cursors[at] === next), next }
   }
 
   /**
@@ -178,28 +188,19 @@ export class LiteTopicAdmin {
     topic: string,
     maxCount: number,
     options: LiteTopicListOptions
-  ): Promise<LiteTopicPage> {
-    const { prefix, after, group, byLag } = options
-    const fields = { topic, prefix, after, group, byLag, maxCount }
+  ): Promise<BrokerPage> {
+    const { prefix, group, byLag } = options
+    const fields = { topic, prefix, ...startOf(options), group, byLag, maxCount }
     const { total, liteTopics } = await this.#requests.call(address, RequestCode.LIST_LITE_TOPICS, { fields }, options)
-    const withBroker = ({ name, minOffset, maxOffset, lastTimestamp, lag }: ListedLiteTopic): LiteTopicStats => ({
-      name,
-      brokerName,
-      minOffset,
-      maxOffset,
-      lastTimestamp,
-      lag
-    })
-    return { total, liteTopics: liteTopics.map(withBroker) }
+    const listed = liteTopics.map(({ name, minOffset, maxOffset, lastTimestamp, lag, sortLag }) => ({
+      stats: { name, brokerName, minOffset, maxOffset, lastTimestamp, lag },
+      sortLag
+    }))
+    return { total, listed }
   }
 
   /** All that Apache's broker can list. */
-  async #laggingAt(
-    broker: BrokerAt,
-    parent: string,
-    topK: number,
-    options: LiteTopicListOptions
-  ): Promise<LiteTopicPage> {
+  async #laggingAt(broker: BrokerAt, parent: string, topK: number, options: LiteTopicListOptions): Promise<BrokerPage> {
     const { prefix = '', group, byLag } = options
     const { brokerName, address } = broker
     const info = await readParentInfo(this.#requests, address, parent, options)
@@ -217,8 +218,18 @@ export class LiteTopicAdmin {
       const stats = statsOf(broker, name, await this.#infoAt(broker, parent, name, options))
       liteTopics.push({ ...stats, lag: { [group]: each.number('lagCount') } })
     }
-    return { total: info.number('liteTopicCount'), liteTopics }
+    return { total: info.number('liteTopicCount'), listed: liteTopics.map(stats => ({ stats })) }
   }
+}
+
+/** The fields of a request that say where its page begins. */
+function startOf({ after, byLag }: LiteTopicListOptions): { after: string | undefined; afterLag?: string | undefined } {
+  if (after === undefined || byLag !== true) return { after }
+  const [, afterLag, name] = /^(\d{1,15}):(.+)$/.exec(after) ?? []
+  if (name !== undefined) return { after: name, afterLag }
+  throw new InvalidArgumentError(
+    `a list by lag continues after the next of its previous page, not after ${quoted(after)}`
+  )
 }
 
 function statsOf({ brokerName }: BrokerAt, name: string, info: ResponseBody): Omit<LiteTopicStats, 'lag'> {

@@ -1,4 +1,4 @@
-import { Command, Option } from 'commander'
+import { Command } from 'commander'
 import type { LiteTopicDetails, LiteTopicPage, LiteTopicStats } from '../../admin/topics/lite-topics.js'
 import { counted, grouped } from '../../format.js'
 import { nonBlank, whole } from '../arguments.js'
@@ -33,7 +33,7 @@ export function liteCommand(terminal: Terminal): Command {
       .option('--prefix <text>', 'only names that begin with this')
       .option('-g, --group <group>', 'only the lag of this lite group')
       .option('--by-lag', 'the largest lag first')
-      .addOption(new Option('--after <name>', 'start after this name').argParser(nonBlank).conflicts('byLag'))
+      .option('--after <name>', 'start after this name, or where the last page has ended', nonBlank)
       .option('--max <n>', 'maximum number of names', whole(1, 10_000), 100)
       .addOption(watchOption())
       .addHelpText('after', NOTES)

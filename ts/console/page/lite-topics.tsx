@@ -1,13 +1,15 @@
 import type { JSX } from 'preact'
-import type { LiteTopicRow, Page } from '../types.js'
+import type { LiteTopicRow, MessageRow, Page } from '../types.js'
 import { ago, count } from './format.js'
 import { List, Search, filterList, useList } from './list.js'
+import { MessageList } from './message-table.js'
 import type { Column } from './parts.js'
 import { href } from './route.js'
+import { isWritable } from './server.js'
 
 function columnsOf(topic: string): Column<LiteTopicRow>[] {
   return [
-    { title: 'Name', cell: ({ name }) => <a href={href('tail', { topic, liteTopic: name })}>{name}</a> },
+    { title: 'Name', cell: ({ name }) => <a href={href('lite-topic', { topic, liteTopic: name })}>{name}</a> },
     { title: 'Messages', kind: 'number', cell: ({ minOffset, maxOffset }) => count(maxOffset - minOffset) },
     { title: 'Last message', kind: 'number', isMinor: true, cell: ({ lastTimestamp }) => ago(lastTimestamp) },
     {
@@ -51,6 +53,30 @@ export function LiteTopics({ topic, query }: { readonly topic: string; readonly 
         keyOf={({ name, brokerName }) => `${name}@${brokerName}`}
         empty={values.search === '' ? 'No lite topics yet. A message creates one.' : 'No lite topic matches.'}
       />
+    </>
+  )
+}
+
+/** All messages of one lite topic, the newest first. */
+export function LiteTopic({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  const values = { topic: query.get('topic') ?? '', liteTopic: query.get('liteTopic') ?? '' }
+  const { data } = useList<Page<MessageRow>>('/api/lite-topics/messages', values, 5_000)
+  return (
+    <>
+      <h1>
+        {values.liteTopic} in <a href={href('topic', { topic: values.topic })}>{values.topic}</a>
+      </h1>
+      <p class="tools">
+        <a class="button" href={href('tail', values)}>
+          Live tail
+        </a>
+        {isWritable && (
+          <a class="button" href={href('publish', values)}>
+            Publish
+          </a>
+        )}
+      </p>
+      <MessageList page={data} empty="This lite topic has no messages." />
     </>
   )
 }

@@ -6,6 +6,7 @@ import { Delayed } from './delayed.js'
 import { Freshness } from './freshness.js'
 import { Group } from './group.js'
 import { Groups } from './groups.js'
+import { LiteTopic } from './lite-topics.js'
 import { Message } from './message.js'
 import { Messages } from './messages.js'
 import { Overview } from './overview.js'
@@ -32,6 +33,7 @@ const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: str
   quotas: { title: 'Quotas', view: query => <Quotas query={query} /> },
   brokers: { title: 'Brokers', view: () => <Brokers /> },
   topic: { of: 'topics', view: query => <Topic key={query.get('topic')} query={query} /> },
+  'lite-topic': { of: 'topics', view: query => <LiteTopic query={query} /> },
   group: { of: 'groups', view: query => <Group key={query.toString()} group={query.get('group') ?? ''} /> },
   reset: { of: 'groups', view: query => <Reset key={query.toString()} group={query.get('group') ?? ''} /> },
   schedule: { of: 'schedules', view: query => <Schedule key={query.toString()} query={query} /> },

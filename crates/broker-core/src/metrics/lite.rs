@@ -454,6 +454,8 @@ pub struct Listing<'a> {
     pub prefix: &'a str,
     /// Only those that sort after this.
     pub after: &'a str,
+    /// In a list by lag, the `sort_lag` that this name had.
+    pub after_lag: i64,
     /// Only this group's lag counts, instead of that of each group.
     pub group: Option<&'a str>,
     /// The largest lag comes first, instead of the first name.
@@ -502,14 +504,15 @@ impl<'v> Followers<'v> {
     }
 }
 
-/// How many names have the prefix, and the first of them in the order of the listing.
+/// How many names have the prefix, and the first of them in the order of the listing, each with the lag that sorts it.
 fn first_names(
     core: &Core,
     parent: &str,
     request: &Listing<'_>,
     followers: &Followers<'_>,
-) -> (usize, Vec<(SmolStr, Span)>) {
+) -> (usize, Vec<(i64, SmolStr, Span)>) {
     let start = core.store.readable_from(parent);
+    let after = (Reverse(if request.by_lag { request.after_lag } else { 0 }), request.after);
     let mut total = 0;
     let mut first = Least::<(Reverse<i64>, SmolStr, [i64; 4])>::new(request.count);
     core.writer.lite.pass(parent, |of_parent, range| {
@@ -518,18 +521,21 @@ fn first_names(
                 continue;
             }
             total += 1;
-            if **name <= *request.after {
-                continue;
-            }
             let lags = || followers.offsets(of_parent, name, topic).map(|(_, offset)| topic.span.next - offset);
             let rank = Reverse(if request.by_lag { lags().max().unwrap_or(0) } else { 0 });
+            if (rank, &**name) <= after {
+                continue;
+            }
             let precedes_last = || first.heap.peek().is_some_and(|last| (rank, &**name) < (last.0, &*last.1));
             if first.heap.len() < first.limit || precedes_last() {
                 first.add((rank, name.as_ref().into(), topic.span.into()));
             }
         }
     });
-    (total, first.heap.into_sorted_vec().into_iter().map(|(_, name, span)| (name, span.into())).collect())
+    (
+        total,
+        first.heap.into_sorted_vec().into_iter().map(|(Reverse(lag), name, span)| (lag, name, span.into())).collect(),
+    )
 }
 
 /// Not Apache's: `total` names have the prefix, and `liteTopics` are the first, each with the lag of the groups that follow it.
@@ -558,7 +564,7 @@ pub fn list(
     let viewers: Vec<_> = groups.filter_map(|group| Viewer::named(core, &group, parent)).collect();
     let followers = Followers::of(core, parent, &viewers);
     let (total, first) = first_names(core, parent, request, &followers);
-    let listed = first.into_iter().map(|(name, span)| {
+    let listed = first.into_iter().map(|(sort_lag, name, span)| {
         let offsets = core.writer.lite.view(|state| {
             let of_parent = state.parents.get(parent)?;
             let topic = of_parent.topics.get(&*name)?;
@@ -568,7 +574,7 @@ pub fn list(
         // The group may have gone on since the span was taken.
         let lag = |(viewer, offset): (&Viewer, i64)| (viewer.group.clone(), (max - offset.max(min)).max(0));
         let lags: BTreeMap<_, _> = offsets.into_iter().flatten().map(lag).collect();
-        Ok(ListedLiteTopic { name, min_offset: min, max_offset: max, last_timestamp: last_ms, lag: lags })
+        Ok(ListedLiteTopic { name, min_offset: min, max_offset: max, last_timestamp: last_ms, lag: lags, sort_lag })
     });
     Ok(LiteTopicPage { total, lite_topics: listed.collect::<Result<_, Refusal>>()? })
 }
@@ -592,4 +598,6 @@ struct ListedLiteTopic {
     last_timestamp: i64,
     /// By the name of the group.
     lag: BTreeMap<String, i64>,
+    /// What a list by lag has sorted it by, and otherwise 0. It was read before `lag`, and may count expired messages.
+    sort_lag: i64,
 }

@@ -233,6 +233,7 @@ pub(super) fn list_lite_topics(mut call: Call<'_>) -> Handled {
     let listing = Listing {
         prefix: given(request, "prefix").unwrap_or_default(),
         after: given(request, "after").unwrap_or_default(),
+        after_lag: parsed(request, "afterLag", i64::MAX)?,
         group: given(request, "group"),
         by_lag: parsed(request, "byLag", false)?,
         count: parsed(request, "maxCount", 100)?,
