@@ -73,6 +73,8 @@ pub struct Core {
     pub(crate) neighbors: Arc<Neighbors>,
     /// Held while a topic or group changes together with its version.
     pub(crate) catalog_lock: Mutex<()>,
+    /// Held from the search for an earlier recall of a timer until the marker is stored.
+    pub(crate) recall_lock: Mutex<()>,
 }
 
 /// The replicas of other groups in the same process.
@@ -193,6 +195,7 @@ impl Holder for Core {
             started_ms: _,
             neighbors: _,
             catalog_lock: _,
+            recall_lock: _,
         } = self;
         groups.forget(deletion);
     }

@@ -207,6 +207,7 @@ fn assemble(
         started_ms,
         neighbors: Arc::default(),
         catalog_lock: Mutex::default(),
+        recall_lock: Mutex::default(),
     };
     let driver = Driver::start(core, fs)?;
     let Core { store, meta, stats, writer, .. } = &*driver.core;

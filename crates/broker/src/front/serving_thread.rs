@@ -5,7 +5,6 @@ use rocketmq_broker_core::metrics::lite::has_lite_topics;
 use rocketmq_broker_core::ops::backlog::{has_archive, is_archived_at, is_topic_archived};
 use rocketmq_broker_core::ops::lite::ack::is_lite_group;
 use rocketmq_broker_core::ops::offload::Lane;
-use rocketmq_broker_core::ops::send::recall::may_be_postponed;
 use rocketmq_codec::Command;
 
 /// The lane of a request, or `None` for its event loop.
@@ -52,10 +51,6 @@ pub(super) fn reset(core: &Core, request: &Command<'_>) -> Option<Lane> {
         return Some(Lane::Backlogs);
     }
     Some(by_topic(core, request).unwrap_or(Lane::Changes))
-}
-
-pub(super) fn recall(core: &Core, _: &Command<'_>) -> Option<Lane> {
-    may_be_postponed(core).then_some(Lane::Backlogs)
 }
 
 pub(super) fn by_size(_: &Core, request: &Command<'_>) -> Option<Lane> {

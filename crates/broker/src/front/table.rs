@@ -14,8 +14,7 @@ use super::permission::{
     request_mode, scheduled_topic, shortened_topics, subscriptions, topic_configs, unnamed_parent,
 };
 use super::serving_thread::{
-    BACKLOGS, CHANGES, COPIES, Place, QUERIES, REPLICATION, USERS, by_position, by_size, lag_query, recall, reset,
-    topic_query,
+    BACKLOGS, CHANGES, COPIES, Place, QUERIES, REPLICATION, USERS, by_position, by_size, lag_query, reset, topic_query,
 };
 use super::super_users::{Guard, may_back_up, may_change_cluster, may_copy_messages, may_copy_secrets};
 use super::{
@@ -234,7 +233,7 @@ fn row_of_code(code: i32) -> Option<Row> {
         CONSUMER_SEND_MSG_BACK => {
             row(Data, SUB, &[GROUP, RecordAt("offset")], send::consumer_send_msg_back).on(by_position)
         }
-        RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message).on(recall),
+        RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message).on(BACKLOGS),
         END_TRANSACTION => row(Data, PUB, &[RecordAt("commitLogOffset")], send::end_transaction),
         SEND_REPLY_MESSAGE => row(Send, PUB, &[TOPIC], send::send_message),
         SEND_REPLY_MESSAGE_V2 => row(Send, PUB, &[Topic("b")], send::send_message),

@@ -117,9 +117,12 @@ fn a_recall_is_acknowledged_only_when_it_is_flushed() {
     let sent = peer.send("T", 0, b"x", "TIMER_DELAY_SEC\u{1}60");
     let recall = [("topic", "T"), ("recallHandle", sent.field("recallHandle"))];
     assert_eq!(peer.call(request_code::RECALL_MESSAGE, &recall, &[]).code, response_code::SUCCESS);
+    let other = peer.send("T", 0, b"y", "UNIQ_KEY\u{1}B\u{2}TIMER_DELAY_SEC\u{1}60");
+    let recall = [("topic", "T"), ("recallHandle", other.field("recallHandle"))];
     let path_contains = "commitlog".to_owned();
     faults.inject(Fault { operation: Operation::Sync, path_contains, after: 0, times: 1, os_error: Some(5) });
     assert_eq!(peer.call(request_code::RECALL_MESSAGE, &recall, &[]).code, response_code::SERVICE_NOT_AVAILABLE);
+    assert_ne!(peer.call(request_code::RECALL_MESSAGE, &recall, &[]).code, response_code::SUCCESS, "nor its repeat");
 }
 
 #[test]

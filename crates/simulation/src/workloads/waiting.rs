@@ -52,7 +52,10 @@ impl Waiting {
             promise.fate = Fate::Required;
             return Ok(());
         };
-        client.call(RECALL_MESSAGE, &[("topic", &TOPICS[0]), ("recallHandle", &handle)], &[])?;
+        let recall =
+            |client: &mut Client| client.call(RECALL_MESSAGE, &[("topic", &TOPICS[0]), ("recallHandle", &handle)], &[]);
+        // The repeat of a recall that has failed may find the first marker, and promises as much as one that stores it.
+        recall(client).or_else(|_| recall(client))?;
         if kernel::now_ms() + (MAX_CLOCK_ERROR.as_millis() as i64) < not_before_ms {
             trace!("has recalled {}", message.name);
             promise.fate = Fate::Forbidden;

@@ -5,20 +5,23 @@ use std::net::SocketAddr;
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
-use rocketmq_codec::message::properties;
 use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{RecordParts, properties};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_store::IndexKey;
+use rocketmq_store::{IndexKey, StoreError};
 
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::deduplication::release;
 use crate::error::store_error;
 use crate::lanes::blocking::check_may_block;
-use crate::message::batch::InnerMessage;
+use crate::message::batch::{Batch, InnerMessage};
 use crate::names;
-use crate::pipeline::delivery::{Delivery, read_record};
+use crate::pipeline::delivery::Delivery;
 use crate::pipeline::writer::Ticket;
+
+/// A timer is stored again about once in two days, and the newest copies are found first.
+const MAX_COPIES: usize = 8;
 
 /// Java's `Base64.getUrlEncoder` and `getUrlDecoder`.
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(
@@ -40,7 +43,7 @@ pub struct RecallRequest<'a> {
 }
 
 /// Stores a marker that is due together with the recalled message, and returns the id of that one. Its deduplication id is free
-/// from then on.
+/// from then on. A repeated recall stores nothing, because each marker counts as one waiting message less. Blocks.
 pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, Ticket), Refusal> {
     let illegal = |remark: &str| Refusal::new(response_code::ILLEGAL_OPERATION, remark);
     if !core.meta.config().recall_message_enable {
@@ -58,16 +61,28 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
     if handle.broker_name != core.meta.config().broker_name {
         return Err(illegal("recall failed, broker service not available"));
     }
+    check_may_block()?;
+    // Two recalls of one message would each find no marker, and both store one.
+    let _alone = core.recall_lock.lock();
     let now_ms = core.clock.now_ms();
     let mut deliver_ms = handle.deliver_ms;
-    if deliver_ms <= now_ms && may_be_postponed(core) {
-        deliver_ms = postponed_to(core, &handle)?.unwrap_or(deliver_ms);
+    // A timer may wait beyond the time in its handle, because a clock that was behind has counted its delay. One that
+    // was postponed has its right time in its latest copy.
+    if deliver_ms <= now_ms && core.writer.record_times.has_doubts() {
+        let copies = copies_of(core, &handle).map_err(store_error)?;
+        deliver_ms = copies.iter().filter_map(|copy| copy.deliver_ms).max().unwrap_or(deliver_ms);
     }
     let left_ms = deliver_ms.saturating_sub(now_ms);
     if left_ms <= 0 || left_ms >= core.meta.config().timer_max_delay_sec.saturating_mul(1_000) {
         return Err(illegal("recall failed, timestamp invalid"));
     }
     core.writer.acks.check_capacity()?;
+    // An earlier marker may still wait for the disk or the slaves. The ticket comes before the search, so that it fails
+    // if a change of role truncates the marker that the search has found.
+    let whole_log = core.writer.append(&mut Batch::default())?;
+    if is_recalled(core, &handle, deliver_ms)? {
+        return Ok((handle.message_id, whole_log));
+    }
     let mut text = String::new();
     for (name, value) in [
         (name::TAGS, "_RECALL_TAG_"),
@@ -93,30 +108,46 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
     Ok((handle.message_id, ticket))
 }
 
-/// Whether a timer may wait beyond the time in its handle, because a clock that was behind has counted its delay. A
-/// recall then searches the key index.
-pub fn may_be_postponed(core: &Core) -> bool {
-    core.writer.record_times.has_doubts()
+/// A record of a timer, or of its marker.
+struct TimerCopy {
+    position: i64,
+    is_marker: bool,
+    is_rolled: bool,
+    deliver_ms: Option<i64>,
 }
 
-/// The latest delivery time among the copies of a timer. One that was postponed has its right time there.
-fn postponed_to(core: &Core, handle: &RecallHandle) -> Result<Option<i64>, Refusal> {
-    /// A timer is stored again about once in two days, and the newest copies are found first.
-    const MAX_COPIES: usize = 8;
-    check_may_block()?;
-    let key = IndexKey::Unique(&handle.message_id);
-    let found = core.store.query(names::TIMER_TOPIC, key, MAX_COPIES, 0, i64::MAX).map_err(store_error)?;
-    let mut buffer = Vec::new();
-    let mut latest_ms = None;
-    for position in found.physical_offsets {
-        let Some(copy) = read_record(&core.store, position, &mut buffer)? else { continue };
-        let [topic, id, time] =
-            properties::get_each(&copy.properties, [name::REAL_TOPIC, name::UNIQ_KEY, name::TIMER_DELIVER_MS]);
-        if topic == Some(&handle.topic) && id == Some(&handle.message_id) {
-            latest_ms = latest_ms.max(time.and_then(|time| time.parse().ok()));
+/// The newest records in the timer topic with the topic and id of a handle, the newest first.
+fn copies_of(core: &Core, handle: &RecallHandle) -> Result<Vec<TimerCopy>, StoreError> {
+    let mut copies = Vec::new();
+    let note = |record: &RecordParts<'_>| {
+        let names = [name::REAL_TOPIC, name::TIMER_DEL_UNIQKEY, name::TIMER_ROLL_TIMES, name::TIMER_DELIVER_MS];
+        let [topic, recalls, rolls, time] = properties::bytes_of_each(record.properties, names);
+        if topic != Some(handle.topic.as_bytes()) {
+            return false;
         }
-    }
-    Ok(latest_ms)
+        copies.push(TimerCopy {
+            position: record.physical_offset(),
+            is_marker: recalls.is_some(),
+            is_rolled: rolls.is_some(),
+            deliver_ms: time.and_then(|time| str::from_utf8(time).ok()?.parse().ok()),
+        });
+        true
+    };
+    let key = IndexKey::Unique(&handle.message_id);
+    core.store.query_where(names::TIMER_TOPIC, key, MAX_COPIES, (0, i64::MAX), note)?;
+    copies.sort_unstable_by_key(|copy| -copy.position);
+    Ok(copies)
+}
+
+/// Whether a marker for that time was stored since the message was last sent. A sender may use an id again.
+fn is_recalled(core: &Core, handle: &RecallHandle, deliver_ms: i64) -> Result<bool, Refusal> {
+    let copies = match copies_of(core, handle) {
+        // A rebuild can take an hour. A count that is too low does less harm than a message that cannot be recalled.
+        Err(error) if error.is_index_incomplete() => return Ok(false),
+        copies => copies.map_err(store_error)?,
+    };
+    let mut since_send = copies.iter().take_while(|copy| copy.is_marker || copy.is_rolled);
+    Ok(since_send.any(|copy| copy.is_marker && copy.deliver_ms == Some(deliver_ms)))
 }
 
 /// The key by which a marker names the recalled message (`TimerMessageStore#buildDeleteKey`).
