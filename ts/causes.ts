@@ -22,6 +22,8 @@ export type RefusalCause =
   /** The topic has no queue with the id of a send. */
   | 'noQueue'
   | 'delayTooLong'
+  /** The slot of a timer message has begun. */
+  | 'recallTooLate'
   /** A message or a list exceeds the broker's `maxMessageSize`. */
   | 'tooLarge'
   /** Apache's proxy has found that a message does not fit the `message.type` of its topic. */
@@ -57,6 +59,7 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
   ['noOffset', /consumer group <.*> not exist/i],
   ['noQueue', /request queueId\[\d+\] is illegal/],
   ['delayTooLong', /^timer message illegal/],
+  ['recallTooLate', /^recall failed, timestamp invalid/],
   ['overloaded', /busy, start flow control for a while/],
   ['groupDisabled', /^subscription group no permission|Consumer group is not allowed to consume/]
 ]

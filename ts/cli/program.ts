@@ -10,6 +10,7 @@ import { clusterCommand } from './admin/cluster.js'
 import { retireCommand } from './admin/retire.js'
 import { configCommand } from './admin/config.js'
 import { deadLettersCommand } from './admin/dead-letters.js'
+import { delayedCommand } from './admin/delayed.js'
 import { drainCommand } from './admin/drain.js'
 import { groupsCommand } from './admin/groups.js'
 import { lagCommand } from './admin/lag.js'
@@ -56,7 +57,7 @@ const COMMANDS_BY_TASK: Record<string, ((terminal: Terminal) => Command)[]> = {
     applyCommand,
     describeCommand
   ],
-  'Manage messages:': [messagesCommand, deadLettersCommand, schedulesCommand],
+  'Manage messages:': [messagesCommand, deadLettersCommand, delayedCommand, schedulesCommand],
   'Control access:': [usersCommand, aclCommand, quotasCommand, secretsCommand],
   'Run servers and clusters:': [
     namesrvCommand,

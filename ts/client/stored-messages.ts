@@ -1,10 +1,12 @@
-import { BrokerError, InvalidArgumentError, RouteError, TimeoutError, quoted } from '../errors.js'
+import { BrokerError, InvalidArgumentError, NotSupportedError, RouteError, TimeoutError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
 import { viewRecord } from '../message/view-record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { ClientInstance } from './client-instance.js'
+import type { KeyPage, KeyQuery } from './key-matches.js'
+import { firstOf, keyMatches } from './key-matches.js'
 
 /** How far back a lookup by unique id searches first (`impl/MQAdminImpl.java#queryMessageByUniqKey`). */
 const UNIQUE_ID_DAYS = 3
@@ -13,16 +15,6 @@ const MS_PER_DAY = 24 * 60 * 60 * 1_000
 const UNIQUE_ID_MATCHES = 32
 /** The end of an unbounded search (Java's `Long.MAX_VALUE`, limited to a safe integer). */
 const FOREVER_MS = Number.MAX_SAFE_INTEGER
-
-/** A query by key. */
-export interface KeyQuery {
-  readonly key: string
-  /** The maximum number of messages from each broker. */
-  readonly maxNum: number
-  /** The inclusive range of store times, in epoch milliseconds. */
-  readonly beginTimestamp: number
-  readonly endTimestamp: number
-}
 
 /**
  * The message with this id, an offset id or a unique one; undefined when there is none
@@ -74,10 +66,10 @@ export async function findMessage(
 }
 
 /**
- * Messages that have this key, from all brokers of the topic, in store order; possibly none
+ * The newest `maxNum` messages with this key from each broker of the topic, in store order; possibly none
  * (`impl/MQAdminImpl.java#queryMessage`).
  *
- * @throws as {@link findMessage}, and InvalidArgumentError for a key with a space
+ * @throws as {@link findMessage} and {@link keyMatches}, and InvalidArgumentError for a key with a space
  */
 export async function findMessagesByKey(
   instance: ClientInstance,
@@ -85,15 +77,18 @@ export async function findMessagesByKey(
   query: KeyQuery,
   signal: AbortSignal | undefined
 ): Promise<MessageExt[]> {
-  if (typeof query.key === 'string' && query.key.includes(KEY_SEPARATOR)) {
+  checkKey(query.key)
+  const found = await queryBrokers(instance, topic, query, false, signal)
+  return found.reverse().sort((a, b) => a.storeTimestamp - b.storeTimestamp)
+}
+
+/** @throws InvalidArgumentError for a key with a space */
+export function checkKey(key: string): void {
+  if (typeof key === 'string' && key.includes(KEY_SEPARATOR)) {
     throw new InvalidArgumentError(
-      `the key ${quoted(query.key)} cannot be found, because a space separates the keys of a message: look up one of its words, and send keys without spaces`
+      `the key ${quoted(key)} cannot be found, because a space separates the keys of a message: look up one of its words, and send keys without spaces`
     )
   }
-  const found = await queryBrokers(instance, topic, query, false, signal)
-  // Brokers match hashes, which may collide.
-  const matching = found.filter(message => message.keys?.split(KEY_SEPARATOR).includes(query.key) === true)
-  return matching.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
 }
 
 /** Queries all brokers. It fails if all of them fail, or if one that runs may have a message that is sought. */
@@ -105,15 +100,18 @@ async function queryBrokers(
   signal: AbortSignal | undefined
 ): Promise<MessageExt[]> {
   const brokers = await brokersOf(instance, topic)
-  const extFields = { topic, ...query, _UNIQUE_KEY_QUERY: String(unique), indexType: unique ? 'U' : 'K' }
-  const request = { code: RequestCode.QUERY_MESSAGE, extFields }
+  const common = { topic, _UNIQUE_KEY_QUERY: String(unique), indexType: unique ? 'U' : 'K' }
   const responses = await Promise.allSettled(
     brokers.map(async ({ brokerName, addresses: [address] }) => {
-      const response = await instance.remoting.invoke(address!, request, instance.waitOptions(signal))
-      if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
-      if (response.code !== ResponseCode.SUCCESS)
-        throw new BrokerError(response.code, response.remark, address!, request.code, response.extFields)
-      return messagesIn(response.body, brokerName)
+      const ask = async (page: KeyQuery): Promise<KeyPage> => {
+        const request = { code: RequestCode.QUERY_MESSAGE, extFields: { ...common, ...page } }
+        const response = await instance.remoting.invoke(address!, request, instance.waitOptions(signal))
+        if (response.code === ResponseCode.QUERY_NOT_FOUND) return { messages: [], nextBefore: '0' }
+        if (response.code !== ResponseCode.SUCCESS)
+          throw new BrokerError(response.code, response.remark, address!, request.code, response.extFields)
+        return { messages: messagesIn(response.body, brokerName), nextBefore: response.extFields['nextBefore'] }
+      }
+      return unique ? (await ask(query)).messages : firstOf(keyMatches(ask, [brokerName, topic], query), query.maxNum)
     })
   )
   const found = responses.flatMap(response => (response.status === 'fulfilled' ? [response.value] : []))
@@ -123,13 +121,14 @@ async function queryBrokers(
   if (unique && messages.some(message => message.msgId === query.key)) return messages
   // A broker may wait for its index longer than this client does. It may also hang, so what others have is returned.
   const timeout = messages.length === 0 ? failures.find(failure => failure instanceof TimeoutError) : undefined
-  const undecided = failures.find(cannotTellYet) ?? timeout
+  const undecided = failures.find(mayHaveMore) ?? timeout
   if (undecided !== undefined) throw undecided
   return messages
 }
 
-/** Whether a broker that runs has refused a lookup for now, as it does while its key index is behind. */
-function cannotTellYet(failure: unknown): failure is BrokerError {
+/** Whether a broker that runs cannot page further, or has refused a lookup for now, as while its key index is behind. */
+function mayHaveMore(failure: unknown): failure is BrokerError | NotSupportedError {
+  if (failure instanceof NotSupportedError) return true
   return failure instanceof BrokerError && failure.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
 }
 

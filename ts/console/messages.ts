@@ -10,6 +10,7 @@ import { MessageQueue } from '../message/message-queue.js'
 import { MessageConst } from '../message/properties.js'
 import type { Cursor, Position } from './cursor.js'
 import { cursorText, endOf, positionsAt } from './cursor.js'
+import { searchByKey } from './key-search.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import { previewOf, readableBody } from './readable-body.js'
@@ -23,13 +24,9 @@ export async function listMessages(admin: Admin, query: Query, options: AdminCal
     const message = await admin.messages.find(topic, id, options)
     return { rows: message === undefined ? [] : [rowOf(message)] }
   }
-  const before = query.optional('before') === undefined ? undefined : query.whole('before')
   if (key !== undefined) {
-    const end = before ?? Number.MAX_SAFE_INTEGER
-    const found = await admin.messages.findByKey(topic, key, { ...options, end, max: PAGE_ROWS })
-    // The key index has a resolution of one second.
-    const earlier = found.filter(({ storeTimestamp }) => storeTimestamp < end)
-    return { rows: earlier.map(message => rowOf(message)).sort((a, b) => b.storeTimestamp - a.storeTimestamp) }
+    const page = await searchByKey(admin, query, options)
+    return { ...page, rows: page.rows.map(message => rowOf(message)) }
   }
   return readBack(admin, topic, endOf(query), options)
 }

@@ -396,11 +396,9 @@ export interface DelayedRow extends MessageRow {
 }
 
 /** Pending delayed messages and their counts. */
-export interface DelayedPage {
-  /** Those that were read, sorted by due time. */
-  readonly rows: readonly DelayedRow[]
+export interface DelayedPage extends ListPage<DelayedRow> {
   readonly counts: readonly DelayedCount[]
-  /** Whether timer messages that are due earlier may be missing. */
+  /** Whether timer messages may be missing from all pages. */
   readonly isPartial: boolean
   /** The errors of brokers that could not be read. */
   readonly errors: readonly string[]

@@ -22,7 +22,7 @@ import { messageWithoutNamespace } from './queues/pull-task.js'
 
 /** Options of `queryMessage()`. */
 export interface QueryMessageOptions {
-  /** The maximum number of messages from each broker. @default 32 */
+  /** Returns only the newest this many of each broker. @default 32 */
   readonly maxNum?: number
   /** Only messages that were stored at this time or later. @default no limit */
   readonly begin?: Date | number

@@ -51,6 +51,7 @@ const OF_ALL: Calls = {
   'offsets.clone': admin => admin.offsets.clone('billing', 'copy', 'Orders'),
   'messages.find': admin => admin.messages.find('Orders', onWest.msgId),
   'messages.findByKey': admin => admin.messages.findByKey('Orders', 'order'),
+  'messages.readByKey': admin => Array.fromAsync(admin.messages.readByKey('Orders', 'order')),
   'messages.read': admin => Array.fromAsync(admin.messages.read('Orders')),
   'messages.status': admin => admin.messages.status('Orders', { key: 'order' }),
   'messages.track': admin => admin.messages.track(onWest),

@@ -82,6 +82,48 @@ describe('the next timer messages', () => {
     assert.deepEqual(await site.bodies(), ['Kept'])
   })
 
+  it('are paged to their end, within one second and beyond the wheel, before and after they are in it', async () => {
+    await using site = await start()
+    const bodies = numbered('m', 90)
+    for (const [at, body] of bodies.entries()) {
+      // Within the first second, those that are sent later are due earlier.
+      const delayMs = at < 40 ? MINUTE - at : at < 80 ? HOUR : (at - 20) * HOUR
+      await site.producer.send({ topic: 'Paged', keys: at % 2 === 0 ? 'even' : 'odd', body, delayMs })
+    }
+    const all = async (options: NextTimersOptions) => {
+      const found: string[] = []
+      for (let after: string | undefined; ;) {
+        const { timers, next } = await site.admin.messages.nextTimers('broker-a', { ...options, max: 7, after })
+        found.push(...timers.map(({ message }) => String(message.body)))
+        if (next === undefined) return found.sort()
+        after = next
+      }
+    }
+    assert.deepEqual(await all({}), bodies)
+    await site.untilInWheel('Paged', 90)
+    assert.deepEqual(await all({}), bodies)
+    await site.admin.messages.recall((await site.next({ key: 'odd' })).at(-1)!.message)
+    assert.deepEqual(
+      await all({ key: 'odd' }),
+      bodies.slice(0, -1).filter((_, at) => at % 2 === 1)
+    )
+    assert.equal((await site.admin.messages.nextTimers('broker-a', { max: 89 })).next, undefined)
+    await assert.rejects(site.next({ after: 'x' }), InvalidArgumentError)
+  })
+
+  it('count one less after a message was recalled several times, also at once', async () => {
+    await using site = await start()
+    const send = (topic: string) => site.producer.send({ topic, body: 'x', delayMs: HOUR })
+    const [{ recallHandle, msgId }] = await Promise.all([send('Twice'), send('Twice'), send('Twice')])
+    const { message } = (await site.next({ key: msgId }))[0]!
+    await Promise.all([site.admin.messages.recall(message), site.producer.recallMessage('Twice', recallHandle!)])
+    await site.admin.messages.recall(message)
+    // The wheel takes records in their order, so it has all recalls once it has this one.
+    await send('Last')
+    await site.untilInWheel('Last', 1)
+    assert.equal((await site.admin.brokers.timers('broker-a')).find(({ topic }) => topic === 'Twice')?.count, 2)
+  })
+
   it('can be recalled, but a retry cannot', async () => {
     await using site = await start()
     for (const body of ['cancelled', 'kept']) await site.producer.send({ topic: 'Jobs', body, delayMs: MINUTE })

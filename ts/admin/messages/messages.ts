@@ -2,7 +2,7 @@ import { checkedSignal } from '../../abort-listeners.js'
 import type { CMResult, ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import { CM_RESULTS } from '../../client/consumer-info.js'
 import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
-import { findMessage, findMessagesByKey } from '../../client/stored-messages.js'
+import { findMessage } from '../../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../../client/validators.js'
 import { FIRST_CONTACT_MS, READ_RETRY_MS, waitOut, waitOutAfterContact } from '../../client/wait-out.js'
 import { InvalidArgumentError, excerpt, quoted, toError } from '../../errors.js'
@@ -25,6 +25,8 @@ import { countReasons } from '../dead-letters/failure-reasons.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
 import { queueOf, readQueue } from '../requests/read-queue.js'
+import type { FindByKeyOptions, KeyLookupOptions } from './by-key.js'
+import { checkedMax, findByKey, readByKey } from './by-key.js'
 import { republish, sendCopy, sendMessage } from './redelivery.js'
 import type { NextTimers, NextTimersOptions } from './timers.js'
 import { nextTimers, recallTimer } from './timers.js'
@@ -95,19 +97,33 @@ export class MessageAdmin {
   /**
    * Finds the messages that have this key among their `keys`, oldest first.
    *
-   * @param options `max` per broker, by default 32
-   * @throws BrokerError while a broker's key index is too far behind its log, as during a rebuild; TimeoutError if
-   *   one broker does not respond and the others have nothing
+   * @throws InvalidArgumentError without `max`, if a broker has more than 1,000
+   * @throws NotSupportedError if Apache's broker has stored 64 or more of them within a second, and `max` reaches past those
+   * @throws BrokerError while a broker's key index is too far behind its log, as during a rebuild; RouteError if the
+   *   topic does not exist or a master is down
    */
   findByKey<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     key: string,
-    options: ReadOptions & { readonly max?: number } = {}
+    options: FindByKeyOptions = {}
   ): Promise<MessageExt[]> {
     checkTopic(nameOf(topic))
-    const { max = 32, begin = 0, end = Number.MAX_SAFE_INTEGER, signal } = options
-    const query = { key, maxNum: max, beginTimestamp: toTimestamp(begin), endTimestamp: toTimestamp(end) }
-    return findMessagesByKey(this.#requests.instance, nameOf(topic), query, checkedSignal(signal))
+    return findByKey(this.#requests, nameOf(topic), key, options)
+  }
+
+  /**
+   * Reads all messages that have this key among their `keys`, the newest first, however many there are.
+   *
+   * @throws NotSupportedError on reaching a second in which Apache's broker has stored 64 or more of them
+   * @throws BrokerError and RouteError as {@link findByKey}
+   */
+  readByKey<Topic extends AnyTopic = AnyTopic>(
+    topic: NameOr<Topic>,
+    key: string,
+    options: KeyLookupOptions = {}
+  ): AsyncGenerator<MessageExt, void, void> {
+    checkTopic(nameOf(topic))
+    return readByKey(this.#requests, nameOf(topic), key, options)
   }
 
   /**
@@ -169,6 +185,7 @@ export class MessageAdmin {
    * Apache's broker does not report acknowledgements, so there a message that was popped is `unknown`.
    *
    * @throws InvalidArgumentError if the lookup or an option is invalid, RouteError if the topic does not exist or a master is down
+   * @throws InvalidArgumentError without `max`, if more than 1,000 messages have the key; NotSupportedError as {@link findByKey}
    * @throws BrokerError without Get on the topic, or on the given `group`. Without `group`, a group that cannot be read is `unknown`
    */
   async status<Topic extends AnyTopic = AnyTopic>(
@@ -177,12 +194,13 @@ export class MessageAdmin {
     options: StatusOptions = {}
   ): Promise<MessageStatus[]> {
     checkTopic(nameOf(topic))
-    const unknown = Object.keys(options).find(name => name !== 'group' && name !== 'signal')
+    const unknown = Object.keys(options).find(name => !['group', 'max', 'signal'].includes(name))
     if (unknown !== undefined)
       throw new InvalidArgumentError(
-        `unknown option ${excerpt(unknown)} of status(); valid options are group and signal`
+        `unknown option ${excerpt(unknown)} of status(); valid options are group, max and signal`
       )
     if (options.group !== undefined) checkedGroup(options.group)
+    checkedMax(options.max)
     const sources: StatusSources = {
       groups: this.#topics.groups.bind(this.#topics),
       find: this.find.bind(this),
@@ -277,16 +295,17 @@ export class MessageAdmin {
   }
 
   /**
-   * The timer messages on a broker that are due next, retries with a back-off among them.
+   * A page of the timer messages that wait on a broker, retries with a back-off among them.
    *
    * @param brokerName such as `broker-a`
+   * @throws InvalidArgumentError if an option is invalid, BrokerError without Get on the cluster and the timer topic
    */
   nextTimers(brokerName: string, options: NextTimersOptions = {}): Promise<NextTimers> {
     return nextTimers(this.#requests, brokerName, options)
   }
 
   /**
-   * Cancels a message of `nextTimers()`, as its producer could with `recallMessage()`.
+   * Cancels a message of `nextTimers()`, as its producer could with `recallMessage()`. A repeat changes nothing.
    *
    * @throws InvalidArgumentError for a retry; BrokerError if it is due already, or `recallMessageEnable` is false
    */

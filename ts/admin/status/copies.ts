@@ -1,7 +1,8 @@
 /** Finds the records that a message leaves in other topics: while it is delayed, and as retries and dead letters. */
+import { LOG_END } from '../../client/key-matches.js'
 import { messagesIn } from '../../client/stored-messages.js'
+import { NotSupportedError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { KEY_SEPARATOR } from '../../message/properties.js'
 import {
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
@@ -10,13 +11,14 @@ import {
   retryTopicOf,
   topicOfPopRetries
 } from '../../message/topics.js'
-import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { RequestCode } from '../../remoting/request-code.js'
 import { originOf } from '../../message/origin.js'
+import { queryOf, withId, withKey } from '../messages/by-key.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
-import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
+import { orIfUnsupported } from '../requests/requests.js'
 
-/** The most that brokers return for one key by default (`maxMsgsNumBatch`). */
-const MAX_COPIES = 64
+/** The most that a broker returns of each topic by default (`maxMsgsNumBatch`). */
+const USUAL_PAGE = 64
 const DELAY_TOPICS = [SCHEDULE_TOPIC, TIMER_TOPIC]
 
 /** A record, with the master that has it. */
@@ -43,7 +45,8 @@ export interface CopyQuery {
   readonly topic: string
   /** With a group its retries and dead letters; without one, delayed messages. */
   readonly group?: string
-  readonly by: { readonly msgId: string } | { readonly key: string }
+  /** A lookup by key may stop once it has records of `max` messages. */
+  readonly by: { readonly msgId: string } | { readonly key: string; readonly max: number }
 }
 
 /** Whether a record is in a topic in which messages wait for their time. */
@@ -95,15 +98,33 @@ async function queryCopies(
   { topic, group, by }: CopyQuery,
   options: AdminCallOptions
 ): Promise<Copies> {
-  const fields = { topic, consumerGroup: group, ...by }
-  const { body, extFields } = await requests.invoke(address, RequestCode.QUERY_MESSAGE_COPIES, { fields }, options)
-  const dueTimes = extFields['dueTimes']?.split(',') ?? []
-  const stored = messagesIn(body, brokerName).map((message, at) => ({
-    message,
-    address,
-    ...(dueTimes[at] ? { pending: { dueAt: Number(dueTimes[at]) } } : {})
-  }))
-  return { stored, ...Object.fromEntries(GAPS.map(name => [name, extFields[name] && Number(extFields[name])])) }
+  // Pages may overlap.
+  const stored = new Map<string, StoredCopy>()
+  for (let before = LOG_END; ;) {
+    const fields = { topic, consumerGroup: group, ...('key' in by ? { key: by.key, before } : by) }
+    const { body, extFields } = await requests.invoke(address, RequestCode.QUERY_MESSAGE_COPIES, { fields }, options)
+    const dueTimes = extFields['dueTimes']?.split(',') ?? []
+    for (const [at, message] of messagesIn(body, brokerName).entries()) {
+      const pending = dueTimes[at] ? { pending: { dueAt: Number(dueTimes[at]) } } : {}
+      stored.set(message.offsetMsgId, { message, address, ...pending })
+    }
+    const next = extFields['nextBefore']
+    if ('key' in by && next === undefined && stored.size >= USUAL_PAGE) {
+      // The caller then asks each topic, as it does Apache's broker.
+      throw new NotSupportedError(`broker ${brokerName} is of an earlier release, and cannot page copies`)
+    }
+    if ('msgId' in by || next === undefined || next === '0' || idsFrom(stored.values(), next) >= by.max) {
+      const gaps = GAPS.map(name => [name, extFields[name] && Number(extFields[name])])
+      return { stored: [...stored.values()], ...Object.fromEntries(gaps) }
+    }
+    before = next
+  }
+}
+
+/** How many messages have a record at or after a position, from which on none is missing. */
+function idsFrom(copies: Iterable<StoredCopy>, position: string): number {
+  const messages = [...copies].map(copy => copy.message).filter(({ commitLogOffset }) => commitLogOffset.gte(position))
+  return new Set(messages.map(({ msgId }) => msgId)).size
 }
 
 /** For Apache's broker. */
@@ -133,23 +154,17 @@ async function queryEachTopic(
 /** The messages of a topic on one broker that have this id or key. */
 export async function queryIndex(
   requests: AdminRequests,
-  { brokerName, address }: BrokerAt,
+  broker: BrokerAt,
   topic: string,
   by: CopyQuery['by'],
   options: AdminCallOptions
 ): Promise<MessageExt[]> {
-  const isId = 'msgId' in by
-  const key = isId ? by.msgId : by.key
-  const range = { maxNum: MAX_COPIES, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER }
-  const fields = { topic, key, ...range, _UNIQUE_KEY_QUERY: isId, indexType: isId ? 'U' : 'K' }
-  try {
-    const { body } = await requests.invoke(address, RequestCode.QUERY_MESSAGE, { fields }, options)
-    // Brokers match hashes, which may collide.
-    return messagesIn(body, brokerName).filter(
-      each => each.topic === topic && (isId ? each.msgId === key : each.keys?.split(KEY_SEPARATOR).includes(key))
-    )
-  } catch (error) {
-    if (hasResponseCode(error, ResponseCode.QUERY_NOT_FOUND)) return []
-    throw error
+  if ('msgId' in by) return withId(requests, broker, topic, by.msgId, options)
+  const found: MessageExt[] = []
+  const ids = new Set<string>()
+  for await (const message of withKey(requests, broker, topic, queryOf(by.key, by.max), options)) {
+    found.push(message)
+    if (ids.add(message.msgId).size >= by.max) break
   }
+  return found
 }

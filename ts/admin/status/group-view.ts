@@ -75,9 +75,9 @@ export class GroupView {
     )
   }
 
-  /** The group's retries and dead letters with this key. */
-  async copies(key: string): Promise<StoredCopy[]> {
-    return storedIn(await this.#findCopies({ key }))
+  /** The group's retries and dead letters with this key, of at least the newest `max` messages. */
+  async copies(key: string, max: number): Promise<StoredCopy[]> {
+    return storedIn(await this.#findCopies({ key, max }))
   }
 
   /**

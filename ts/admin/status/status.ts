@@ -1,7 +1,9 @@
-import { InvalidArgumentError, hasCause, quoted, toError } from '../../errors.js'
+import { InvalidArgumentError, NotSupportedError, hasCause, quoted, toError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import { deadLetterTopicOf, popRetryTopics, retryTopicOf } from '../../message/topics.js'
+import type { FindByKeyOptions } from '../messages/by-key.js'
+import { MAX_WITHOUT_LIMIT, tooMany } from '../messages/by-key.js'
 import { REPLAY_OF, letterName } from '../messages/message-content.js'
 import { queueOf } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
@@ -16,7 +18,7 @@ import type { MessageStatus, Progress } from './types.js'
 export type MessageLookup =
   /** A `msgId` or an `offsetMsgId`. */
   | { readonly id: string }
-  /** One of their `keys`. It finds the newest 32 on each broker. */
+  /** One of their `keys`. */
   | { readonly key: string }
   /** A message that `Admin` has read, or one of its retries or dead letters. */
   | { readonly message: MessageExt }
@@ -25,18 +27,24 @@ export type MessageLookup =
 export interface StatusOptions extends AdminCallOptions {
   /** Only this group. @default all groups of the topic */
   readonly group?: string | undefined
+  /** Only the newest this many of the messages with a key. @default all, or an error if there are more than 1,000 */
+  readonly max?: number | undefined
 }
 
 /** The calls of `Admin` that find messages. */
 export interface StatusSources {
   groups(topic: string, options: AdminCallOptions): Promise<string[]>
   find(topic: string, id: string, options: AdminCallOptions): Promise<MessageExt | undefined>
-  findByKey(topic: string, key: string, options: AdminCallOptions): Promise<MessageExt[]>
+  findByKey(topic: string, key: string, options: FindByKeyOptions): Promise<MessageExt[]>
   read(topic: string, options: AdminCallOptions & { readonly begin: number }): AsyncIterable<MessageExt>
 }
 
 /** No index has the id that a replay came from, so one without a key is searched among this many messages after its dead letter. */
 const REPLAY_SEARCH_MESSAGES = 10_000
+/** A replay is first looked for among this many of the newest with its key, which any broker returns at once. */
+const REPLAYS_BY_KEY = 64
+/** Each message takes several requests for each group, and a broker refuses more than its lanes can hold. */
+const MESSAGES_AT_ONCE = 32
 
 /** One call of `status()`. */
 export class StatusQuery {
@@ -44,15 +52,17 @@ export class StatusQuery {
   readonly #sources: StatusSources
   readonly #topic: string
   readonly #group: string | undefined
+  readonly #max: number | undefined
   readonly #options: AdminCallOptions
   readonly #views = new Map<string, Promise<GroupView>>()
   #masters: readonly BrokerAt[] = []
 
-  constructor(requests: AdminRequests, sources: StatusSources, topic: string, { group, signal }: StatusOptions) {
+  constructor(requests: AdminRequests, sources: StatusSources, topic: string, { group, max, signal }: StatusOptions) {
     this.#requests = requests
     this.#sources = sources
     this.#topic = topic
     this.#group = group
+    this.#max = max
     this.#options = { signal }
   }
 
@@ -60,32 +70,49 @@ export class StatusQuery {
     checkLookup(lookup)
     this.#masters = await this.#requests.mastersOf(this.#topic, this.#options)
     const groups = this.#group === undefined ? await this.#sources.groups(this.#topic, this.#options) : [this.#group]
-    const found = await this.#resolve(lookup, groups)
-    return (await Promise.all([...found].map(([msgId, stored]) => this.#statusOf(msgId, stored, groups)))).flat()
+    const found = [...(await this.#resolve(lookup, groups))]
+    const statuses: MessageStatus[] = []
+    while (found.length > 0) {
+      const some = found.splice(0, MESSAGES_AT_ONCE).map(([msgId, stored]) => this.#statusOf(msgId, stored, groups))
+      statuses.push(...(await Promise.all(some)).flat())
+    }
+    return statuses
   }
 
   /** The ids that may match, oldest first, each with its message if that is in the topic. */
   async #resolve(lookup: MessageLookup, groups: readonly string[]): Promise<Map<string, MessageExt | undefined>> {
     const { key, id, message } = lookup as { key?: string; id?: string; message?: MessageExt }
-    let records: MessageExt[]
     if (key === undefined) {
       const record = message ?? (await this.#find(id!))
-      if (record === undefined) return new Map([[id!, undefined]])
-      records = [record]
-    } else {
-      // In the order in which a message moves, so that none is missed. Dead letters may outlive their originals.
-      records = (await this.#delayed({ key })).map(copy => copy.message)
-      records.push(...(await this.#sources.findByKey(this.#topic, key, this.#options)))
-      const copies = await Promise.all(
-        groups.map(group => unlessRefused(this.#view(group).then(view => view.copies(key))))
-      )
-      records.push(...copies.flatMap(each => each ?? []).map(copy => copy.message))
+      return record === undefined ? new Map([[id!, undefined]]) : this.#byId([record])
     }
+    const max = this.#max ?? MAX_WITHOUT_LIMIT + 1
+    // In the order in which a message moves, so that none is missed. Dead letters may outlive their originals.
+    const delayed = await this.#delayed({ key, max })
+    const stored = await this.#sources.findByKey(this.#topic, key, { ...this.#options, max })
+    const copies = await Promise.all(groups.map(group => this.#copiesIn(group, key, max)))
+    const found = this.#byId([...stored, ...[...delayed, ...copies.flat()].map(copy => copy.message)])
+    if (this.#max === undefined && found.size > MAX_WITHOUT_LIMIT)
+      throw tooMany(`topic ${this.#topic}`, key, 'look up each message of readByKey()')
+    return new Map([...found].slice(-max))
+  }
+
+  #byId(records: readonly MessageExt[]): Map<string, MessageExt | undefined> {
     const found = new Map<string, MessageExt | undefined>()
-    for (const record of records.sort((a, b) => a.bornTimestamp - b.bornTimestamp)) {
+    for (const record of records.toSorted((a, b) => a.bornTimestamp - b.bornTimestamp)) {
       found.set(record.msgId, found.get(record.msgId) ?? (record.topic === this.#topic ? record : undefined))
     }
     return found
+  }
+
+  /** A group that cannot be read adds none, and is `unknown` in the result. A list that would be cut is an error. */
+  async #copiesIn(group: string, key: string, max: number): Promise<StoredCopy[]> {
+    const view = await unlessRefused(this.#view(group))
+    if (view === undefined) return []
+    return view.copies(key, max).catch(async (error: unknown) => {
+      if (error instanceof NotSupportedError) throw error
+      return (await unlessRefused(Promise.reject(error))) ?? []
+    })
   }
 
   async #statusOf(msgId: string, known: MessageExt | undefined, groups: readonly string[]): Promise<MessageStatus[]> {
@@ -145,8 +172,8 @@ export class StatusQuery {
       each.getProperty(REPLAY_OF) === letter && each.storeTimestamp >= begin && !known.includes(each.msgId)
     const key = record.keys?.split(KEY_SEPARATOR).find(each => each !== '')
     if (key !== undefined) {
-      const resent = await this.#sources.findByKey(this.#topic, key, this.#options)
-      const found = [...resent, ...(await view.copies(key)).map(copy => copy.message)].find(isReplay)
+      const resent = await this.#sources.findByKey(this.#topic, key, { ...this.#options, begin, max: REPLAYS_BY_KEY })
+      const found = [...resent, ...(await view.copies(key, REPLAYS_BY_KEY)).map(copy => copy.message)].find(isReplay)
       if (found !== undefined) return found
     }
     const search = async (topic: string): Promise<MessageExt | undefined> => {

@@ -11,10 +11,10 @@ import { MessageConst } from '../../message/properties.js'
 import { nonBlank, whole } from '../arguments.js'
 import { jsonOf } from '../../message/message-json.js'
 import { addHelpCommand } from '../help.js'
-import { size } from '../../format.js'
+import { grouped, size } from '../../format.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
-import type { AdminCommandOptions } from './command.js'
+import type { AdminCommandOptions, ReportGap } from './command.js'
 import { adminCommand, clock, show, toJson, watchOption, withAdmin } from './command.js'
 import { exportCommand } from './export.js'
 import { importCommand } from './import.js'
@@ -28,9 +28,6 @@ interface Options extends AdminCommandOptions, TimeRange {
   readonly max: number
   readonly to?: string
 }
-
-/** The default limit of a broker's key lookup. */
-const KEY_MATCHES = 64
 
 /** `rocketmq-native messages` */
 export function messagesCommand(terminal: Terminal): Command {
@@ -53,6 +50,7 @@ export function messagesCommand(terminal: Terminal): Command {
       .argument('[id]', 'its msgId or offsetMsgId')
       .option('-k, --key <key>', 'the messages with this key, instead of an id', nonBlank)
       .option('-g, --group <group>', 'only this group')
+      .option('--max <n>', 'maximum number of messages with the key', whole(1, 1_000_000), 100)
       .addOption(watchOption())
       .action((id: string | undefined, options: Options) => status(terminal, id, options))
   )
@@ -72,19 +70,9 @@ function withTopic(command: Command): Command {
 }
 
 async function find(terminal: Terminal, options: Options): Promise<void> {
-  const { topic, key, max, begin, end } = options
+  const { topic, key, max, begin } = options
   await withAdmin(terminal, options, async admin => {
-    if (key !== undefined) {
-      const range = { ...(begin !== undefined && { begin }), ...(end !== undefined && { end }) }
-      const found = await admin.messages.findByKey(topic, key, { ...range, max })
-      list(terminal, options, found.slice(-max))
-      if (found.length >= KEY_MATCHES && found.length < max) {
-        terminal.printError(
-          'there may be more: brokers limit the results for a key (maxMsgsNumBatch); use --end for older ones'
-        )
-      }
-      return
-    }
+    if (key !== undefined) return findWithKey(terminal, admin, key, options)
     const found = await Promise.all(
       (await offsetRanges(admin, topic, options)).map(async ({ queue, from, to }) => {
         // Any one queue may hold all results: the newest messages, or with --begin the oldest.
@@ -97,6 +85,29 @@ async function find(terminal: Terminal, options: Options): Promise<void> {
     const sorted = found.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp)
     list(terminal, options, begin === undefined ? sorted.slice(-max) : sorted.slice(0, max))
   })
+}
+
+async function findWithKey(terminal: Terminal, admin: Admin, key: string, options: Options): Promise<void> {
+  const { topic, max, begin, end } = options
+  const found: MessageExt[] = []
+  let isCut = false
+  try {
+    for await (const message of admin.messages.readByKey(topic, key, { begin, end })) {
+      isCut = found.length === max
+      if (isCut) break
+      found.push(message)
+    }
+  } catch (error) {
+    // Apache's broker may fail to page further. What it has returned is still of use.
+    if (found.length > 0) list(terminal, options, found.reverse())
+    throw error
+  }
+  list(terminal, options, found.reverse())
+  if (isCut) terminal.printError(cutText(max))
+}
+
+function cutText(max: number): string {
+  return `more messages have this key, and these are the newest ${grouped(max)}; raise --max for the others`
 }
 
 /** Prints a line for each message, the oldest first. */
@@ -190,11 +201,17 @@ function trackLines(track: readonly MessageTrack[]): string[] {
 }
 
 async function status(terminal: Terminal, id: string | undefined, options: Options): Promise<void> {
-  const { topic, key, group } = options
+  const { topic, key, group, max } = options
   if ((id === undefined) === (key === undefined)) throw new Error('give either an id or --key')
   await withAdmin(terminal, options, async admin => {
-    const load = async (): Promise<MessageStatus[]> => {
-      const found = await admin.messages.status(topic, id === undefined ? { key: key! } : { id }, { group })
+    const load = async (report: ReportGap): Promise<MessageStatus[]> => {
+      const lookup = id === undefined ? { key: key! } : { id }
+      // One more than is shown tells whether the list is cut.
+      const found = await admin.messages.status(topic, lookup, { group, max: max + 1 })
+      if (new Set(found.map(({ msgId }) => msgId)).size > max) {
+        report(cutText(max))
+        return found.filter(({ msgId }) => msgId !== found[0]!.msgId)
+      }
       if (found.length > 0) return found
       throw new Error(
         `no message ${id ?? `with key ${key}`} was found in topic ${topic}: it may have expired, or the broker has no key index (messageIndexEnable) and finds only an offsetMsgId`

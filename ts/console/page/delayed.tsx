@@ -3,13 +3,12 @@ import { useState } from 'preact/hooks'
 import type { DelayedPage, DelayedRow } from '../types.js'
 import { span } from '../../format.js'
 import { count, time } from './format.js'
-import { Search } from './list.js'
-import { messageLink } from './message-table.js'
+import { List, Search, filterList, useList } from './list.js'
+import { messageKey, messageLink } from './message-table.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, ReadOnly, Table } from './parts.js'
+import { Facts, Alert, ReadOnly } from './parts.js'
 import { address, isWritable, post } from './server.js'
 import { useAction } from './use-action.js'
-import { useApi } from './use-api.js'
 
 const COLUMNS: readonly Column<DelayedRow>[] = [
   {
@@ -30,9 +29,9 @@ const COLUMNS: readonly Column<DelayedRow>[] = [
 
 /** Pending delayed messages. */
 export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const search = query.get('search') ?? ''
+  const values = { search: query.get('search') ?? '', key: query.get('key') ?? '' }
   const [changes, setChanges] = useState(0)
-  const { data } = useApi<DelayedPage>(address('/api/delayed', { search }), 5_000, changes)
+  const { data } = useList<DelayedPage>('/api/delayed', values, 5_000, changes)
   const action = useAction<unknown>()
   const cancel = ({ topic, brokerName, queueId, queueOffset, target, keys, msgId }: DelayedRow): void => {
     if (!confirm(`Cancel message ${keys || msgId}? Topic ${target} will never get it.`)) return
@@ -54,6 +53,13 @@ export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Ele
       <h1>Delayed messages</h1>
       <div class="tools">
         <Search label="Search topics" />
+        <input
+          type="search"
+          aria-label="Key"
+          placeholder="Key"
+          value={values.key}
+          onInput={event => filterList({ key: event.currentTarget.value })}
+        />
       </div>
       <Alert error={action.error} />
       {data?.errors.map(each => (
@@ -67,15 +73,17 @@ export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Ele
           ])}
         />
       )}
-      <Table
+      <List
         columns={canCancel && isWritable ? [...COLUMNS, cancelColumn] : COLUMNS}
-        rows={data?.rows}
-        keyOf={({ topic, brokerName, queueId, queueOffset }) => `${topic}@${brokerName}:${queueId}:${queueOffset}`}
+        page={data}
+        noun="delayed message"
+        keyOf={messageKey}
         empty="No delayed messages."
       />
       {data?.isPartial && (
         <p class="quiet">
-          Timer messages that are due earlier may be missing. Apache's broker shows only the last 500 that were sent.
+          Some timer messages may be missing from all pages: Apache's broker shows only the last 500 that were sent, and
+          others have a limit for those that are due in more than two days. A search by key finds them.
         </p>
       )}
       {data?.rows.some(row => row.canCancel === false) && (

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rocketmq_broker_core::metrics::lookup::stats_data;
 use rocketmq_broker_core::metrics::runtime_info::{as_texts, runtime_info};
+use rocketmq_broker_core::metrics::timers::TimerListing;
 use rocketmq_broker_core::metrics::{clients, consume_stats, queues, tables, timers};
 use rocketmq_broker_core::ops::admin::cluster::check_protected;
 use rocketmq_codec::Refusal;
@@ -46,9 +47,16 @@ pub(super) fn get_timer_metrics(Call { core, request, out, .. }: Call<'_>) -> Ha
 }
 
 /// The timer messages that are due next.
-pub(super) fn list_timers(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let count = field(request, "count")?.parse().map_err(Refusal::system_error)?;
-    succeed_with_json(request, out, &timers::next(core, request.ext.get("search").unwrap_or_default(), count)?)
+pub(super) fn list_timers(mut call: Call<'_>) -> Handled {
+    let (channel, Call { core, request, out, .. }) = (call.channel(), call);
+    let number = |name| request.ext.get(name).map_or(Ok(-1), str::parse).map_err(Refusal::system_error);
+    let listing = TimerListing {
+        search: request.ext.get("search").unwrap_or_default(),
+        key: request.ext.get("key"),
+        after: (number("afterTime")?, number("afterPosition")?),
+        count: field(request, "count")?.parse().map_err(Refusal::system_error)?,
+    };
+    succeed_with_json(request, out, &timers::next(core, &*channel, &listing)?)
 }
 
 pub(super) fn get_consumer_connection_list(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -7,6 +7,7 @@ use rocketmq_remoting::reply::{Handled, field, succeed, succeed_with_json};
 use rocketmq_store::IndexKey;
 
 use super::context::Call;
+use super::query::{NEXT_BEFORE, before};
 
 pub(super) fn get_delivery_state(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let (group, topic) = (field(request, "consumerGroup")?, field(request, "topic")?);
@@ -24,7 +25,7 @@ pub(super) fn query_message_copies(Call { core, request, out, .. }: Call<'_>) ->
     };
     let group = request.ext.get("consumerGroup").filter(|group| !group.is_empty());
     let topic = field(request, "topic")?;
-    let found = copies::find(core, topic, group, key)?;
+    let found = copies::find(core, topic, group, key, before(request)?.unwrap_or(i64::MAX))?;
     // After the copies, so that one that is dropped in between is not missed by both.
     let gaps = match (group, key) {
         (Some(group), IndexKey::Unique(id)) => copies::gaps(core, topic, group, id)?,
@@ -36,15 +37,17 @@ pub(super) fn query_message_copies(Call { core, request, out, .. }: Call<'_>) ->
         ("tracelessBefore", gaps.traceless_before_ms),
         ("lostBefore", gaps.lost_before_ms),
     ];
-    let due_times: Vec<_> = found.iter().map(|copy| copy.due_ms.map(|ms| ms.to_string()).unwrap_or_default()).collect();
+    let due_time = |record: &Vec<u8>| Ok(copies::due_ms(core, record)?.map(|ms| ms.to_string()).unwrap_or_default());
+    let due_times = found.records.iter().map(due_time).collect::<Result<Vec<_>, Refusal>>()?;
     succeed(request, out, |frame| {
         frame.ext_str("dueTimes", &due_times.join(","));
+        frame.ext_i64(NEXT_BEFORE, found.next_before);
         for (name, time_ms) in times {
             if let Some(time_ms) = time_ms {
                 frame.ext_str(name, &time_ms.to_string());
             }
         }
         let body = frame.begin_body();
-        found.iter().for_each(|copy| body.extend_from_slice(&copy.record));
+        found.records.iter().for_each(|record| body.extend_from_slice(record));
     })
 }

@@ -1,8 +1,8 @@
 //! Messages by key and by offset: 12 and 33 (`broker/processor/QueryMessageProcessor.java`).
 
-use rocketmq_broker_core::ops::query::{self, Found};
+use rocketmq_broker_core::ops::query::{self, Found, KeyQuery};
 use rocketmq_codec::header::QueryMessageRequestHeader;
-use rocketmq_codec::{Cause, Head, Refusal, response_code};
+use rocketmq_codec::{Cause, Command, FrameWriter, Head, Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, answer, field, header, needed, succeed};
 use rocketmq_store::IndexKey;
 
@@ -12,6 +12,14 @@ use super::context::Call;
 const UNIQUE_KEY_QUERY: &str = "_UNIQUE_KEY_QUERY";
 /// Type of a query by tag (`MessageConst#INDEX_TAG_TYPE`).
 const TAG_TYPE: &str = "T";
+/// Not Apache's: the `before` that asks for the next page, or 0 after the last. Times cannot part the messages of one
+/// millisecond.
+pub(super) const NEXT_BEFORE: &str = "nextBefore";
+
+/// The position of the commit log before which a page is to end, if the client asks for pages.
+pub(super) fn before(request: &Command<'_>) -> Result<Option<i64>, Refusal> {
+    request.ext.get("before").map(str::parse).transpose().map_err(Refusal::system_error)
+}
 
 pub(super) fn query_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
@@ -28,17 +36,25 @@ pub(super) fn query_message(mut call: Call<'_>) -> Handled {
         Some(TAG_TYPE) => IndexKey::Tag(&fields.key),
         _ => IndexKey::Key(&fields.key),
     };
-    let times = fields.begin_timestamp..=fields.end_timestamp;
-    let Found { records, header } = query::by_key(core, &*channel, &fields.topic, key, max_count, times)?;
-    if records.is_empty() {
+    let (times, before) = ((fields.begin_timestamp, fields.end_timestamp), before(request)?);
+    let query = KeyQuery { key, max_count, times, before: before.unwrap_or(i64::MAX) };
+    let Found { page, header } = query::by_key(core, &*channel, &fields.topic, &query)?;
+    let write_fields = |frame: &mut FrameWriter<'_>| {
+        frame.header(&header);
+        if before.is_some() {
+            frame.ext_i64(NEXT_BEFORE, page.next_before);
+        }
+    };
+    // A page is empty and not the last if all of its messages were removed.
+    if page.records.is_empty() && (before.is_none() || page.next_before == 0) {
         let remark = Some("can not find message, maybe time range not correct");
         let head = Head { remark, ..Head::response(response_code::QUERY_NOT_FOUND, request.opaque) };
-        return answer(request, out, head, |frame| frame.header(&header));
+        return answer(request, out, head, write_fields);
     }
     succeed(request, out, |frame| {
-        frame.header(&header);
+        write_fields(frame);
         let body = frame.begin_body();
-        for record in records.iter().rev() {
+        for record in page.records.iter().rev() {
             body.extend_from_slice(record);
         }
     })

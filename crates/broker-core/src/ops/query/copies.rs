@@ -6,7 +6,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_store::{IndexKey, LitePlace, StoreError};
 
-use super::{MAX_RESPONSE_BYTES, by_offset};
+use super::{KeyQuery, Page, by_offset, look_up, read_page};
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::retries;
@@ -15,38 +15,28 @@ use crate::meta::lite::LiteGroup;
 use crate::names;
 use crate::ops::spent;
 
-/// One record.
-#[derive(Debug)]
-pub struct StoredCopy {
-    /// As it is stored.
-    pub record: Vec<u8>,
-    /// When it is due, in milliseconds since the epoch; `None` unless it is still delayed.
-    pub due_ms: Option<i64>,
-}
-
-/// Without a group, the delayed records of the messages of `topic` that have this key. With one, its retries and dead letters of
-/// them, delayed or not. If not all fit into a response, the newest do.
-pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) -> Result<Vec<StoredCopy>, Refusal> {
-    let mut positions = Vec::new();
+/// Without a group, the delayed records of the messages of `topic` that have this key. With one, its retries and dead
+/// letters of them, delayed or not. The page has the newest of those `before` a position of the commit log.
+pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>, before: i64) -> Result<Page, Refusal> {
+    let query = KeyQuery { key, max_count: usize::MAX, times: (0, i64::MAX), before };
+    let (mut positions, mut next_before) = (Vec::new(), 0);
     let delays = [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].map(str::to_owned);
     for name in delays.into_iter().chain(group.into_iter().flat_map(|group| failure_topics(core, topic, group))) {
-        let found =
-            core.store.query_where(&name, key, usize::MAX, (0, i64::MAX), |record| is_copy(record, topic, group));
-        positions.extend(found.map_err(store_error)?.physical_offsets);
+        let (found, more_before) = look_up(core, &name, &query, |record| is_copy(record, topic, group))?;
+        positions.extend(found.physical_offsets);
+        next_before = next_before.max(more_before);
     }
     positions.sort_unstable();
-    let (mut copies, mut bytes) = (Vec::new(), 0);
-    for position in positions.into_iter().rev() {
-        let Some(record) = by_offset(core, position)? else { continue };
-        let (message, _) = decode_record(&record, false).map_err(Refusal::system_error)?;
-        bytes += record.len();
-        if bytes > MAX_RESPONSE_BYTES && !copies.is_empty() {
-            break;
-        }
-        let due_ms = spent::pending_until(core, &message).map_err(store_error)?;
-        copies.push(StoredCopy { record, due_ms });
-    }
-    Ok(copies)
+    // Earlier clients ask for no second page, so the page keeps what the other topics have before
+    // `next_before`. The next one repeats those.
+    let page = read_page(core, &positions, next_before)?;
+    Ok(Page { next_before: page.next_before.max(next_before), ..page })
+}
+
+/// When a record of [`find`] is due, in milliseconds since the epoch; `None` unless it is still delayed.
+pub fn due_ms(core: &Core, record: &[u8]) -> Result<Option<i64>, Refusal> {
+    let (message, _) = decode_record(record, false).map_err(Refusal::system_error)?;
+    spent::pending_until(core, &message).map_err(store_error)
 }
 
 /// What [`find`] cannot return any more. Without it, a message whose dead letter is gone would look acknowledged. The times are store
@@ -116,7 +106,7 @@ pub(crate) fn is_outstanding(core: &Core, topic: &str, group: &str, id: &str) ->
             return Ok(true);
         }
     }
-    find(core, topic, Some(group), id)?.first().map_or(Ok(false), |newest| is_unfinished(&newest.record))
+    find(core, topic, Some(group), id, i64::MAX)?.records.first().map_or(Ok(false), |newest| is_unfinished(newest))
 }
 
 /// The topics in which a group keeps the messages of `topic` that have failed.

@@ -2,13 +2,11 @@
 
 pub mod copies;
 
-use std::ops::RangeInclusive;
-
 use rocketmq_auth::Actions;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::header::QueryMessageResponseHeader;
-use rocketmq_codec::message::decode_record;
-use rocketmq_store::IndexKey;
+use rocketmq_codec::message::{RecordParts, decode_record};
+use rocketmq_store::{IndexKey, QueryResult};
 
 use super::access::authorize_retries;
 use super::spent;
@@ -19,36 +17,51 @@ use crate::lanes::blocking::check_may_read;
 use crate::message::origin::Origin;
 
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
-pub(super) const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
+
+/// Which page of the messages with a key to find.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyQuery<'a> {
+    /// What they are indexed by.
+    pub key: IndexKey<'a>,
+    /// The page may have fewer, by `maxMsgsNumBatch` or by their size.
+    pub max_count: usize,
+    /// The first and last store time, in milliseconds since the epoch.
+    pub times: (i64, i64),
+    /// Only those before this position of the commit log.
+    pub before: i64,
+}
+
+/// Stored records, the newest first.
+#[derive(Debug)]
+pub struct Page {
+    /// As they are stored.
+    pub records: Vec<Vec<u8>>,
+    /// The [`before`](KeyQuery::before) of the next page, which may be empty. 0 if there is none.
+    pub next_before: i64,
+}
 
 /// The messages that have a key.
 #[derive(Debug)]
 pub struct Found {
-    /// Newest first.
-    pub records: Vec<Vec<u8>>,
+    /// Those that fit in a response.
+    pub page: Page,
     /// How far the index has followed the commit log.
     pub header: QueryMessageResponseHeader,
 }
 
-/// Up to `max_count` messages of a topic that have a key and were stored within `times`, in milliseconds since the epoch.
-pub fn by_key(
-    core: &Core,
-    channel: &dyn ClientChannel,
-    topic: &str,
-    key: IndexKey<'_>,
-    max_count: usize,
-    times: RangeInclusive<i64>,
-) -> Result<Found, Refusal> {
-    let found = core.store.query(topic, key, max_count, *times.start(), *times.end()).map_err(store_error)?;
-    let records = newest_records(core, &found.physical_offsets)?;
-    for record in &records {
+/// The newest messages of a topic that match.
+pub fn by_key(core: &Core, channel: &dyn ClientChannel, topic: &str, query: &KeyQuery<'_>) -> Result<Found, Refusal> {
+    let (found, next_before) = look_up(core, topic, query, |_| true)?;
+    let page = read_page(core, &found.physical_offsets, next_before)?;
+    for record in &page.records {
         authorize_retries(core, channel, topic, record, Actions::SUB.or(Actions::GET))?;
     }
     let header = QueryMessageResponseHeader {
         index_last_update_timestamp: found.index_last_update_timestamp,
         index_last_update_phy_offset: found.index_last_update_phy_offset,
     };
-    Ok(Found { records, header })
+    Ok(Found { page, header })
 }
 
 /// The record that begins at a commit log offset, if one does and its message was neither removed nor deleted. The
@@ -64,17 +77,30 @@ pub fn by_offset(core: &Core, offset: i64) -> Result<Option<Vec<u8>>, Refusal> {
     Ok((is_found && !is_removed).then_some(record))
 }
 
-/// The records at these offsets, newest first, as many as fit in a response.
-fn newest_records(core: &Core, places: &[i64]) -> Result<Vec<Vec<u8>>, Refusal> {
+/// The positions of the newest `wanted` matches, and the position before which there may be more, or 0.
+pub(crate) fn look_up(
+    core: &Core,
+    topic: &str,
+    &KeyQuery { key, max_count, times, before }: &KeyQuery<'_>,
+    wanted: impl FnMut(&RecordParts<'_>) -> bool,
+) -> Result<(QueryResult, i64), Refusal> {
+    let found = core.store.query_before(before, topic, key, max_count, times, wanted).map_err(store_error)?;
+    let is_full = found.physical_offsets.len() >= max_count.min(core.store.config().max_msgs_num_batch);
+    let next_before = found.physical_offsets.first().filter(|_| is_full).copied().unwrap_or(0);
+    Ok((found, next_before))
+}
+
+/// The records at these ascending positions, as many as fit in a response. More may lie before `next_before`.
+fn read_page(core: &Core, positions: &[i64], next_before: i64) -> Result<Page, Refusal> {
     let mut records: Vec<Vec<u8>> = Vec::new();
     let mut bytes = 0;
-    for place in places.iter().rev() {
-        let Some(record) = by_offset(core, *place)? else { continue };
+    for position in positions.iter().rev() {
+        let Some(record) = by_offset(core, *position)? else { continue };
         bytes += record.len();
         if bytes > MAX_RESPONSE_BYTES && !records.is_empty() {
-            break;
+            return Ok(Page { records, next_before: position + 1 });
         }
         records.push(record);
     }
-    Ok(records)
+    Ok(Page { records, next_before })
 }

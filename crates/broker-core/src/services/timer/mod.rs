@@ -37,6 +37,7 @@ use departures::RolledCopy;
 use dequeue::OpenSlot;
 pub(crate) use dequeue::{pending_until, recalled_id, roll_times, slot_end_ms};
 use log::{TimerLog, Unit, unit_at};
+pub(crate) use upcoming::Selection;
 use wheel::Wheel;
 
 pub(crate) const FILE: &str = "config/timercheck";
