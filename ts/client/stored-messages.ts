@@ -1,4 +1,4 @@
-import { BrokerError, InvalidArgumentError, NotSupportedError, RouteError, TimeoutError, quoted } from '../errors.js'
+import { BrokerError, InvalidArgumentError, RouteError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
@@ -91,7 +91,7 @@ export function checkKey(key: string): void {
   }
 }
 
-/** Queries all brokers. It fails if all of them fail, or if one that runs may have a message that is sought. */
+/** Queries all brokers. It fails if one of them does, unless another has the message with the unique id. */
 async function queryBrokers(
   instance: ClientInstance,
   topic: string,
@@ -116,20 +116,10 @@ async function queryBrokers(
   )
   const found = responses.flatMap(response => (response.status === 'fulfilled' ? [response.value] : []))
   const failures = responses.flatMap((response): unknown[] => (response.status === 'rejected' ? [response.reason] : []))
-  if (found.length === 0) throw failures[0]
   const messages = found.flat()
-  if (unique && messages.some(message => message.msgId === query.key)) return messages
-  // A broker may wait for its index longer than this client does. It may also hang, so what others have is returned.
-  const timeout = messages.length === 0 ? failures.find(failure => failure instanceof TimeoutError) : undefined
-  const undecided = failures.find(mayHaveMore) ?? timeout
-  if (undecided !== undefined) throw undecided
+  const isFound = unique && messages.some(message => message.msgId === query.key)
+  if (failures.length > 0 && !isFound) throw failures[0]
   return messages
-}
-
-/** Whether a broker that runs cannot page further, or has refused a lookup for now, as while its key index is behind. */
-function mayHaveMore(failure: unknown): failure is BrokerError | NotSupportedError {
-  if (failure instanceof NotSupportedError) return true
-  return failure instanceof BrokerError && failure.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
 }
 
 /** The brokers of a topic, each with its master first. */

@@ -55,8 +55,9 @@ describe('a lookup on two brokers', () => {
     assert.equal((await findMessage(instance, 'T', offsetMsgId, undefined))?.offsetMsgId, offsetMsgId)
   })
 
-  it('finds nothing if one has nothing and the other is down', async () => {
+  it('fails if one has nothing and the other is down', async () => {
     const instance = await instanceWith(new ConnectionError('b is down', 'b:10911'))
-    assert.deepEqual(await findMessagesByKey(instance, 'T', QUERY, undefined), [])
+    await assert.rejects(findMessagesByKey(instance, 'T', QUERY, undefined), ConnectionError)
+    await assert.rejects(findMessage(instance, 'T', 'id', undefined), ConnectionError)
   })
 })

@@ -80,7 +80,7 @@ export class MessageAdmin {
     this.#clients = clients
   }
 
-  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. @throws RouteError if an absent broker may have it */
+  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. @throws RouteError if a master that is down may have it */
   async find<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     id: string,
@@ -90,7 +90,8 @@ export class MessageAdmin {
     const { route } = await this.#requests.place(nameOf(topic), { signal })
     if (route === undefined) await this.#requests.route(nameOf(topic), { signal })
     const found = await findMessage(this.#requests.instance, nameOf(topic), id, checkedSignal(signal))
-    if (found === undefined) await this.#requests.route(nameOf(topic), { signal })
+    // A slave may lack the newest messages.
+    if (found === undefined) await this.#requests.mastersOf(nameOf(topic), { signal })
     return found
   }
 

@@ -60,7 +60,12 @@ export function Brokers(): JSX.Element {
   return (
     <>
       <h1>Brokers</h1>
-      <Table columns={COLUMNS} rows={data} keyOf={({ address }) => address} empty="No broker is registered." />
+      <Table
+        columns={COLUMNS}
+        rows={data}
+        keyOf={({ brokerName, address }) => `${brokerName} ${address}`}
+        empty="No broker is registered."
+      />
       <FailoverTables />
     </>
   )
