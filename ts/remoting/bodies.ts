@@ -13,6 +13,7 @@ export interface Responses {
   [RequestCode.GET_SCHEDULE]: Schedules
   [RequestCode.LIST_SCHEDULES]: Schedules
   [RequestCode.GET_DELIVERY_STATE]: DeliveryState
+  [RequestCode.COUNT_RETRIES]: RetryCount
   [RequestCode.GET_GROUP_LIMITS]: LimitReport | null
   [RequestCode.GET_QUOTAS]: Quotas
   [RequestCode.CHECK_PASSWORD]: PasswordCheck
@@ -656,6 +657,36 @@ export type ReplicationFacts = {
  * The rule that gives a topic its retention.
  */
 export type RetentionSource = 'topic' | 'deadLetters' | 'retries' | 'log'
+
+/**
+ * The retries and popped messages of a group in a topic.
+ */
+export type RetryCount = {
+  /**
+   * Popped messages that a consumer holds.
+   */
+  poppedRunning: number
+  /**
+   * Popped messages that wait for their next delivery.
+   */
+  poppedWaiting: number
+  /**
+   * Whether a reset to the end drops those two kinds.
+   */
+  dropsPopped: boolean
+  /**
+   * On their way to `%RETRY%<group>`, in a delay level or a timer. No lag includes them.
+   */
+  delayed: number
+  /**
+   * In `%RETRY%<group>`.
+   */
+  due: number
+  /**
+   * There may be more of those two kinds.
+   */
+  isPartial: boolean
+}
 
 /**
  * What a client sets.

@@ -23,7 +23,7 @@ export interface Job {
 /** A consumer that pops only when a step says so, with the model of what the broker has promised it. */
 export class PopWorker {
   readonly jobs: Job[] = []
-  /** An ack was sent for these, whether or not it arrived. */
+  /** An ack was sent for these, whether or not it arrived, or a reset has skipped them. */
   readonly acked = new Set<SentMessage>()
   /** As they were last confirmed. */
   limits: GroupLimitSettings = {}
@@ -84,6 +84,20 @@ export class PopWorker {
     // A handle names only an offset, so in a recreated topic a change duplicates the message that is there now.
     if (job.topic !== this.world.model.topics.get(job.received.topic)) return
     await this.#hideFor(job, ms, () => this.#consumer!.changeInvisibleTime(job.received, ms))
+  }
+
+  /** A confirmed reset has moved the worker to the end of a topic, at these offsets. Its jobs there must not return. */
+  skipped(topic: Topic, offsets: readonly number[]): void {
+    for (const { id, entries } of topic.queues) {
+      for (const { message, offset } of entries) if (offset < offsets[id]!) this.acked.add(message)
+    }
+    for (const job of this.jobs.filter(each => each.topic === topic)) {
+      const promise = this.#hidden.get(job.message)
+      if (promise !== undefined && this.#isHidden(job.message))
+        this.#hidden.set(job.message, { ...promise, ms: Infinity })
+      this.world.trace.count('dropped by a reset', String(job.message.id))
+      this.jobs.splice(this.jobs.indexOf(job), 1)
+    }
   }
 
   /** The new promise holds only if the request succeeded while the old one still did. */

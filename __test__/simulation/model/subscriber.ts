@@ -159,11 +159,14 @@ export class Subscriber {
     if ((this.storedOffsets.get(queue) ?? 0) <= entry.offset) progress.retryExcused = true
   }
 
-  reset(queue: QueueLog, offset: number, at: number): void {
+  /** @param dropsPopped whether the broker also drops the popped messages and their retries */
+  reset(queue: QueueLog, offset: number, at: number, dropsPopped = false): void {
     this.expired.delete(queue)
     for (const entry of queue.live) {
       if (entry.offset < offset) this.#skip(queue, entry, at)
       else this.#moves.set(keyOf(entry), at)
+      if (dropsPopped && entry.offset < offset && this.mayHavePopped(entry.message))
+        this.of(entry.message).retryExcused = true
     }
   }
 

@@ -1,12 +1,27 @@
 import * as fc from 'fast-check'
 import { LitePullConsumer, MessageQueue } from '../../../ts/index.js'
 import type { Member } from '../clients/member.js'
+import { WORKERS } from '../clients/pop-worker.js'
+import type { Topic } from '../model/topic.js'
 import { audit } from '../oracle/audit.js'
 import { queuesAreConsumed } from '../oracle/convergence.js'
 import { readTopic } from '../oracle/read-topic.js'
+import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
 import { drain, repairDisk } from './recovery.js'
 import { TOPIC, ensureTopic } from './topics.js'
+
+/** A reset to the end drops the jobs that the worker holds. */
+async function skipJobs(world: World, topic: Topic): Promise<void> {
+  const { worker, admin, wait, model } = world
+  if (!worker.jobs.some(job => job.topic === topic)) return
+  const positions = await wait.retry("the worker's reset", () => admin.offsets.reset(WORKERS, topic.name, 'end'))
+  await wait.retry('reading the skipped jobs', () => readTopic(world, topic, model.subscribers))
+  worker.skipped(
+    topic,
+    positions.map(({ offset }) => offset.toNumber())
+  )
+}
 
 export const OFFSET_STEPS = {
   /** `middle` sets the offset of one queue. */
@@ -54,13 +69,14 @@ export const OFFSET_STEPS = {
       })
       for (const queue of queues) {
         const offset = offsets[queue.id]!
-        for (const subscriber of subscribers) subscriber.reset(queue, offset, at)
+        for (const subscriber of subscribers) subscriber.reset(queue, offset, at, to === 'end')
         // A commit of a running member may be in flight, and a single broker saves offsets only periodically.
         if (world.mode === 'replicated' && !isBroadcast && !world.members.some(isRunning))
           subscribers[0]!.resetOffsets.set(queue, offset)
         else subscribers[0]!.resetOffsets.delete(queue)
       }
       if (isBroadcast) await queuesAreConsumed(world, subscribers)
+      if (to === 'end') await skipJobs(world, topic)
     }
   ),
 

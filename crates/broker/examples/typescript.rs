@@ -17,6 +17,7 @@ use rocketmq_broker_core::metrics::timers::NextTimers;
 use rocketmq_broker_core::ops::admin::cluster::ClusterChange;
 use rocketmq_broker_core::ops::admin::drain::DrainedNode;
 use rocketmq_broker_core::ops::admin::retention::{Messages, TopicStorage};
+use rocketmq_broker_core::ops::admin::retry_count::RetryCount;
 use rocketmq_broker_core::quota::QuotaChange;
 use rocketmq_broker_core::role::archive::{ArchivePage, ArchiveRequest};
 use rocketmq_codec::operation::{Operation, Selector};
@@ -73,6 +74,7 @@ fn bodies() -> String {
         types.response::<Schedules>(GET_SCHEDULE),
         types.response::<Schedules>(LIST_SCHEDULES),
         types.response::<DeliveryState>(GET_DELIVERY_STATE),
+        types.response::<RetryCount>(COUNT_RETRIES),
         types.response::<Option<LimitReport>>(GET_GROUP_LIMITS),
         types.response::<Quotas>(GET_QUOTAS),
         types.response::<PasswordCheck>(CHECK_PASSWORD),

@@ -232,6 +232,10 @@ pub mod request_code {
     pub const CHANGE_CLUSTER_STATE: i32 = 21_055;
     /// Not Apache's.
     pub const LIST_TIMERS: i32 = 21_056;
+    /// Not Apache's.
+    pub const COUNT_RETRIES: i32 = 21_060;
+    /// Not Apache's.
+    pub const DEAD_LETTER_BLOCKING: i32 = 21_061;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

@@ -190,8 +190,9 @@ impl Groups {
         retries::has_pull_owner(meta, name) || has_kept_offsets() && !matches!(self.unfinished(owner, topic), Ok(0))
     }
 
-    /// A shared retry topic keeps the messages of a deleted owner. This keeps them from a new one of that name.
-    fn skip_all(&self, group: &str, topic: &Topic) {
+    /// Moves a group to the end of a retry topic. A shared one keeps the messages of a deleted owner, and this keeps
+    /// them from a new one of that name.
+    pub(crate) fn skip_all(&self, group: &str, topic: &Topic) {
         let (store, meta) = (&self.writer.store, &self.writer.meta);
         for queue in store.queues_of(topic.name()) {
             meta.offsets.reset(group, topic.name(), queue.queue_id(), store.offsets(&queue).1);
@@ -200,7 +201,7 @@ impl Groups {
 
     /// How many messages of a topic a group has not read or not acknowledged. A broker that is not writable, or has
     /// just started, does not know its messages in flight, and refuses.
-    fn unfinished(&self, group: &str, topic: &Topic) -> Result<i64, Refusal> {
+    pub(crate) fn unfinished(&self, group: &str, topic: &Topic) -> Result<i64, Refusal> {
         let (store, name) = (&self.writer.store, topic.name());
         let of_queue = |queue_id, (min, max): (i64, i64)| {
             let offset = self.writer.meta.offsets.backlog_start(group, name, queue_id).unwrap_or(min);

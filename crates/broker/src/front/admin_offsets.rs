@@ -1,4 +1,4 @@
-//! What groups have consumed, for administrators: 43, 45, 222, 303, 308, 314, 343, 345 (`broker/processor/AdminBrokerProcessor.java`).
+//! What groups have consumed, for administrators: 43, 45, 222, 303, 308, 314, 343, 345, 21060 (`broker/processor/AdminBrokerProcessor.java`).
 
 use std::collections::BTreeMap;
 
@@ -91,9 +91,14 @@ pub(super) fn clone_group_offset(Call { core, connection, request, .. }: Call<'_
 }
 
 pub(super) fn reset_offset(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let offset_table =
-        &ops::admin::reset_offset::reset(core, &header(request)?, request.language == language_code::CPP)?;
-    let body = json::to_vec(&ResetOffsetBody { offset_table });
-    ops::admin::reset_offset::when_saved(core, respond_with_when_written(connection, request, body));
+    let (offsets, ticket) =
+        ops::admin::reset_offset::reset(core, &header(request)?, request.language == language_code::CPP)?;
+    let body = json::to_vec(&ResetOffsetBody { offset_table: &offsets });
+    ops::admin::reset_offset::when_saved(core, ticket, respond_with_when_written(connection, request, body));
     Ok(())
+}
+
+pub(super) fn count_retries(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let (group, topic) = (field(request, "consumerGroup")?, field(request, "topic")?);
+    succeed_with_json(request, out, &ops::admin::retry_count::count(core, group, topic)?)
 }

@@ -1,19 +1,33 @@
-//! What became of a message: 21047 and 21049. Apache's broker has neither.
+//! What becomes of a message: 21047, 21049 and 21061. Apache's broker has none of them.
 
 use rocketmq_broker_core::metrics::delivery_state;
+use rocketmq_broker_core::ops::ack::blocking;
 use rocketmq_broker_core::ops::query::copies;
-use rocketmq_codec::Refusal;
+use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::{Handled, field, succeed, succeed_with_json};
 use rocketmq_store::IndexKey;
 
 use super::context::Call;
+use super::deferred::acknowledge;
 use super::query::{NEXT_BEFORE, before};
 
 pub(super) fn get_delivery_state(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let ((group, topic, queue_id), offset) = position(request)?;
+    succeed_with_json(request, out, &delivery_state::of(core, group, topic, queue_id, offset)?)
+}
+
+pub(super) fn dead_letter_blocking(call: Call<'_>) -> Handled {
+    let (queue, offset) = position(call.request)?;
+    let ticket = blocking::dead_letter(call.core, queue, offset, call.request.ext.get("failure"))?;
+    acknowledge(call, ticket, |_| {})
+}
+
+/// The group, topic and queue that a request names, and its offset.
+fn position<'r>(request: &'r Command<'_>) -> Result<((&'r str, &'r str, i32), i64), Refusal> {
     let (group, topic) = (field(request, "consumerGroup")?, field(request, "topic")?);
     let queue_id = field(request, "queueId")?.parse().map_err(Refusal::system_error)?;
     let offset = field(request, "offset")?.parse().map_err(Refusal::system_error)?;
-    succeed_with_json(request, out, &delivery_state::of(core, group, topic, queue_id, offset)?)
+    Ok(((group, topic, queue_id), offset))
 }
 
 /// `dueTimes` has an entry for each record of the body, which is empty unless that one is still delayed. The other fields are

@@ -265,6 +265,12 @@ fn row_of_code(code: i32) -> Option<Row> {
         GET_DELIVERY_STATE => {
             row(Control, GET, &[Each(acked_topic)], message_state::get_delivery_state).needing_role().on(BACKLOGS)
         }
+        COUNT_RETRIES => {
+            row(Control, GET, &[Each(acked_topic)], admin_offsets::count_retries).needing_role().on(BACKLOGS)
+        }
+        DEAD_LETTER_BLOCKING => {
+            row(Change, SUB, &[Each(acked_topic)], message_state::dead_letter_blocking).on(BACKLOGS)
+        }
         GET_GROUP_LIMITS => row(Control, SUB.or(GET), &[CONSUMERS], consume_stats::get_group_limits),
         HEART_BEAT => row(Control, SUB, &[Each(subscriptions)], clients::heart_beat),
         UNREGISTER_CLIENT => row(Control, SUB, &[OptionalGroup("consumerGroup")], clients::unregister_client),

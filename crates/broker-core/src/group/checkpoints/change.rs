@@ -63,14 +63,17 @@ impl Checkpoints {
     ) -> Result<Receipt, Refusal> {
         let (writer, mut state) = (&*self.writer, self.lock()?);
         let (now_ms, is_repeatable) = (writer.clock.now_ms(), redelivery.is_repeatable);
+        // Records and handles count from the pop time.
+        let since_pop = |pop_time: i64| now_ms.saturating_sub(pop_time).max(0).saturating_add(invisible_time);
         let earlier = state.earlier_target(&source, handle).filter(|_| is_repeatable);
         let gives_up = redelivery.has_failed || redelivery.is_suspended;
-        if is_repeatable && gives_up && earlier.is_none() && !state.is_open(&source, handle) {
-            // The message has been revived meanwhile, which is all that its consumer asks for.
-            let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = successor(handle);
+        let has_left_flight = earlier.is_none() && !state.is_open(&source, handle);
+        // Unless it was skipped, the message has been revived meanwhile, which is all that its consumer asks for.
+        if has_left_flight && (is_repeatable && gives_up || state.is_skipped(&source, handle)) {
+            let ReceiptHandle { pop_time, revive_queue_id, .. } = successor(handle);
             return Ok(Receipt {
                 pop_time,
-                invisible_time,
+                invisible_time: since_pop(pop_time),
                 revive_queue_id,
                 ticket: Records::new(writer).store()?.ticket,
             });
@@ -92,8 +95,7 @@ impl Checkpoints {
                 .renewed_by(self.renewer(redelivery.renewed_by), invisible_time)
                 .failed(redelivery.has_failed, redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
         checkpoint.set_timer_copy(timer_copy);
-        // Records and handles count from the pop time.
-        let invisible_time = now_ms.saturating_sub(pop_time).max(0).saturating_add(invisible_time);
+        let invisible_time = since_pop(pop_time);
         let mut records = Records::new(writer);
         // First, so that a crash between the two records duplicates the message instead of losing it.
         records.checkpoint(&state.log, revive_queue, &checkpoint, invisible_time, None)?;

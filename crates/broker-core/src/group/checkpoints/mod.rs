@@ -16,7 +16,9 @@ mod replay;
 mod revival;
 mod revive;
 mod revive_log;
+mod skip;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
@@ -41,6 +43,9 @@ use in_flight::{InFlight, PopCheckpoint};
 pub(crate) use replay::replay_pops_before;
 pub(crate) use revive::Reviver;
 use revive_log::{Records, ReviveLog};
+
+/// How many checkpoints a deletion or a reset closes before it lets other pops have the lock.
+const CLOSED_AT_ONCE: usize = 16 * 1024;
 
 /// A popped message that is not acknowledged.
 pub(crate) struct OpenMessage {
@@ -86,6 +91,8 @@ struct State {
     loaded_ms: i64,
     /// No checkpoint that a deletion has discarded had a later pop time.
     discarded_to_ms: i64,
+    /// By queue, the offset before which a reset has ended all messages in flight.
+    skipped_to: HashMap<SourceName, i64>,
     reviver: Unparker,
     /// The uptime in milliseconds at which the reviver wakes by itself.
     reviver_wakes_ms: i64,
@@ -141,6 +148,7 @@ impl Checkpoints {
                 log,
                 loaded_ms,
                 discarded_to_ms: loaded_ms,
+                skipped_to: HashMap::new(),
                 reviver,
                 reviver_wakes_ms: 0,
                 awaits_timers: false,
@@ -314,7 +322,7 @@ impl Checkpoints {
 
     /// Closes checkpoints permanently. Memory forgets them even if the write fails: a restart then redelivers their
     /// messages.
-    fn close(&self, state: &mut State, checkpoints: &[PopCheckpoint]) -> Result<(), Refusal> {
+    fn close(&self, state: &mut State, checkpoints: &[PopCheckpoint]) -> Result<Ticket, Refusal> {
         let (mut records, mut outcome) = (Records::new(&self.writer), Ok(()));
         for PopCheckpoint { source, start_offset, pop_time, .. } in checkpoints {
             if let Some((revive_queue, open)) = state.in_flight.find(&source.name, *start_offset, *pop_time) {
@@ -322,16 +330,19 @@ impl Checkpoints {
                 state.in_flight.end(&source.name, *start_offset, *pop_time, u32::MAX);
             }
         }
-        outcome.and(records.store()).map(|stored| state.log.skip(&stored))
+        let stored = outcome.and(records.store())?;
+        state.log.skip(&stored);
+        Ok(stored.ticket)
     }
 
     /// Ends the messages in flight of a deleted topic or group.
     pub(crate) fn discard(&self, is_deleted: impl Fn(&SourceName) -> bool) {
         while let Ok(mut state) = self.lock() {
             let selected = state.in_flight.iter().filter(|checkpoint| is_deleted(&checkpoint.source.name));
-            let checkpoints: Vec<_> = selected.take(16 * 1024).cloned().collect();
+            let checkpoints: Vec<_> = selected.take(CLOSED_AT_ONCE).cloned().collect();
             if checkpoints.is_empty() {
                 state.in_flight.forget_unused_sources();
+                state.skipped_to.retain(|source, _| !is_deleted(source));
                 return;
             }
             let pop_times = checkpoints.iter().map(|checkpoint| checkpoint.pop_time);
@@ -347,7 +358,17 @@ impl Checkpoints {
         Ok(self.lock()?.in_flight.count(&SourceName::new(group, topic, queue_id)))
     }
 
-    /// The offsets of those messages, unordered.
+    /// How many of those messages its consumers hold.
+    pub(crate) fn held_in(&self, source: &SourceName) -> Result<i64, Refusal> {
+        let state = self.lock()?;
+        if state.in_flight.count(source) == 0 {
+            return Ok(0);
+        }
+        let held = state.in_flight.iter().filter(|open| open.source.name == *source && open.is_held());
+        Ok(held.map(|open| i64::from(open.pending.count_ones())).sum())
+    }
+
+    /// The offsets of the messages in flight, unordered.
     pub(crate) fn offsets_in_flight(&self, source: &SourceName) -> Vec<i64> {
         let Some(state) = self.lock().ok().filter(|state| state.in_flight.count(source) > 0) else { return Vec::new() };
         state

@@ -3,6 +3,7 @@
 //! `topic` is always the topic that was popped; a handle says whether its message came from a retry topic. Respond when the returned ticket
 //! allows it.
 
+pub mod blocking;
 pub mod discard;
 
 use std::collections::BTreeSet;

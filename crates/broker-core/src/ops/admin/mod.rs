@@ -13,6 +13,7 @@ pub(crate) mod refusal;
 mod removal;
 pub mod reset_offset;
 pub mod retention;
+pub mod retry_count;
 pub mod settings;
 pub mod topics;
 pub mod users;

@@ -15,25 +15,32 @@ use crate::clients::channel::{Notification, refuse_older_than};
 use crate::context::Core;
 use crate::error::{Attempt, store_error};
 use crate::group::limits::wake_limited;
+use crate::group::retries;
 use crate::limits;
 use crate::ops::lite;
 use crate::ops::offload::follow_up;
 use crate::persist::{Table, Written};
+use crate::pipeline::writer::Ticket;
 
 /// From this version on clients understand 220 (V3_0_7_SNAPSHOT).
 const VERSION_RESET: i32 = 28;
 
-/// Moves a group to other offsets in a topic and returns them. Respond after [`when_saved`].
+/// The memory that a waiting response counts for.
+const WAITING_BYTES: usize = 256;
+
+/// Moves a group to other offsets in a topic and returns them. Respond after [`when_saved`] with the ticket.
+///
+/// A reset of all queues to their end also drops the group's popped messages and POP retries. Apache's broker keeps
+/// them.
 pub fn reset(
     core: &Core,
     request: &ResetOffsetRequestHeader<'_>,
     for_cpp: bool,
-) -> Result<BTreeMap<MessageQueueKey, i64>, Refusal> {
+) -> Result<(BTreeMap<MessageQueueKey, i64>, Ticket), Refusal> {
     let (topic, group) = (&*request.topic, &*request.group);
     if lite::ack::is_lite_group(core, group) {
-        return lite::reset::reset(core, request);
+        return Ok((lite::reset::reset(core, request)?, Ticket::default()));
     }
-    // A pending reset reaches one member, and broadcasting members each have their own offsets.
     let is_broadcasting = core.clients.consumers.is_broadcasting(group);
     let is_server_side = core.meta.config().use_server_side_reset_offset;
     let offsets = if is_server_side || is_broadcasting {
@@ -43,8 +50,10 @@ pub fn reset(
     };
     core.writer.check_confirmable()?;
     let by_queue = offsets.iter().map(|(queue_id, offset)| (core.meta.queue_key(topic, *queue_id), *offset)).collect();
-    if is_server_side && !is_broadcasting {
+    if is_by_broker(core, group) {
         let no_pops = core.groups.pop_locks.lock(group, topic);
+        let skips_all = request.timestamp < 0 && request.queue_id < 0;
+        let ticket = if skips_all { skip_popped(core, group, topic)? } else { Ticket::default() };
         for (queue_id, offset) in offsets {
             core.meta.offsets.reset(group, topic, queue_id, offset);
             core.meta.order_infos.lock().remove(group, topic, queue_id);
@@ -52,7 +61,7 @@ pub fn reset(
         drop(no_pops);
         core.waiters.wake_after_reset(group, topic);
         wake_limited(&core.writer, group);
-        return Ok(by_queue);
+        return Ok((by_queue, ticket));
     }
     let members = core.clients.consumers.members(group);
     if members.is_empty() {
@@ -66,12 +75,37 @@ pub fn reset(
     for member in members {
         member.connection.notify(&Notification::ResetOffsets { reset: request, offsets: &by_queue, for_cpp });
     }
-    Ok(by_queue)
+    Ok((by_queue, Ticket::default()))
+}
+
+/// Whether the broker moves the group itself. A pending reset reaches one member, and broadcasting members each have
+/// their own offsets.
+pub(super) fn is_by_broker(core: &Core, group: &str) -> bool {
+    core.meta.config().use_server_side_reset_offset && !core.clients.consumers.is_broadcasting(group)
+}
+
+/// Drops what a group has popped from a topic and not finished. The caller holds the lock of its pops.
+fn skip_popped(core: &Core, group: &str, topic: &str) -> Result<Ticket, Refusal> {
+    let retry_topics = || retries::pop_topics(&core.meta, group, topic).map(|(found, _)| found);
+    let popped: Vec<_> = retry_topics().collect();
+    let names: Vec<_> = popped.iter().map(|found| found.name()).chain([topic]).collect();
+    let ticket = core.groups.checkpoints.skip(group, &names)?;
+    // Only now, because until its checkpoint is closed a revival may add a retry, and create the topic for it.
+    for retry_topic in retry_topics() {
+        core.groups.skip_all(group, &retry_topic);
+        core.meta.order_infos.lock().batches(group, retry_topic.name()).into_iter().for_each(BTreeMap::clear);
+    }
+    Ok(ticket)
 }
 
 /// Calls `then` when the resets so far would survive a restart and a failover.
-pub fn when_saved(core: &Arc<Core>, then: Written) {
-    follow_up(core, save_offsets, core.writer.confirming(then));
+pub fn when_saved(core: &Arc<Core>, ticket: Ticket, then: Written) {
+    let (writer, confirm) = (Arc::downgrade(&core.writer), core.writer.confirming(then));
+    let await_log = move |saved: Result<(), Refusal>| match writer.upgrade().filter(|_| saved.is_ok()) {
+        Some(writer) => writer.acknowledge(ticket, WAITING_BYTES, confirm),
+        None => confirm(saved),
+    };
+    follow_up(core, save_offsets, Box::new(await_log));
 }
 
 /// Writes the consumer offsets now. Blocks.

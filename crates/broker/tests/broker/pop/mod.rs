@@ -10,6 +10,7 @@ mod lite;
 mod orderly;
 mod polling;
 mod renewal;
+mod resets;
 mod slow_revival;
 
 use std::sync::Arc;

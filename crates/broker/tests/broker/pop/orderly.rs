@@ -71,3 +71,24 @@ fn only_an_orderly_pop_is_refused_while_the_master_hands_over() {
     assert_eq!(scene.peer.call(POP_MESSAGE, &pop_fields(&[("order", "true")]), &[]).code, SERVICE_NOT_AVAILABLE);
     assert!(scene.peer.pop(&[]).is_empty());
 }
+
+#[test]
+fn only_the_message_that_blocks_a_queue_becomes_a_dead_letter_on_request() {
+    let mut scene = Scene::start("");
+    scene.send(&["stuck", "b", "c"]);
+    let give_up = |scene: &mut Scene, offset| {
+        let fields = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0"), ("offset", offset)];
+        scene.peer.call(DEAD_LETTER_BLOCKING, &fields, &[])
+    };
+    scene.peer.pop(&ORDERLY);
+    assert!(give_up(&mut scene, "0").remark.contains("its first delivery has not ended"));
+    scene.advance(30_000);
+    let batch = scene.peer.pop(&ORDERLY);
+    assert!(give_up(&mut scene, "1").remark.contains("it is not the first unacknowledged message"));
+    assert_eq!(give_up(&mut scene, "0").code, SUCCESS);
+    assert_ne!(give_up(&mut scene, "0").code, SUCCESS, "a repeat stores no second dead letter");
+    assert!(scene.peer.pop(&ORDERLY).is_empty(), "the rest of the batch is still in flight");
+    scene.peer.ack(&batch[1]);
+    assert_eq!(bodies(&scene.peer.pop(&ORDERLY)), ["c"]);
+    assert_eq!(bodies(&scene.peer.pop(&[("consumerGroup", "reader"), ("topic", "%DLQ%CG")])), ["stuck"]);
+}
