@@ -5,6 +5,7 @@ import type { MessageQueue } from '../message/message-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { AbsentMasters } from './absent-masters.js'
+import type { GiveUpOutcome } from './blocking.js'
 import { BrokerApi } from './broker-api.js'
 import { BrokerFeatures } from './broker-features.js'
 import type { ClientConfig } from './client-config.js'
@@ -85,6 +86,8 @@ export interface ConsumerInner {
   runningInfo(): Promise<ConsumerRunningInfo>
   /** Passes this stored message to its listener now (request 309). */
   consumeMessageDirectly(record: Buffer, brokerName: string): Promise<ConsumeMessageDirectlyResult>
+  /** Makes the next attempt of a message that blocks it the last (request 309). Undefined if that message does not. */
+  giveUp?(offsetMsgId: string): Promise<GiveUpOutcome | undefined>
   /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }

@@ -2,6 +2,7 @@ import { ProtocolError, excerpt, toError } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand, RemotingResponse } from '../remoting/types.js'
 import { encodeQueueTable, parseOffsetTable } from '../route/queue-table.js'
+import { GIVE_UP_FIELD } from './blocking.js'
 import type { ClientInstance } from './client-instance.js'
 import { type QueueOffset, encodeConsumerRunningInfo } from './consumer-info.js'
 import { receiveRefusedOneways } from './refused-oneways.js'
@@ -88,10 +89,13 @@ export class ClientRemotingProcessor {
   }
 
   async #consumeMessageDirectly({ extFields, body }: RemotingCommand): Promise<RemotingResponse> {
-    const { consumerGroup = '', brokerName = '' } = extFields
+    const { consumerGroup = '', brokerName = '', msgId = '' } = extFields
     const consumer = this.#instance.selectConsumer(consumerGroup)
     if (consumer === undefined) return noSuchGroup(consumerGroup)
-    const result = await consumer.consumeMessageDirectly(body, brokerName)
+    const result =
+      extFields[GIVE_UP_FIELD] === 'true'
+        ? { outcome: await consumer.giveUp?.(msgId) }
+        : await consumer.consumeMessageDirectly(body, brokerName)
     return { code: ResponseCode.SUCCESS, body: Buffer.from(JSON.stringify(result)) }
   }
 }

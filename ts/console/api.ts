@@ -3,7 +3,7 @@ import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { listBrokers, showFailover } from './brokers.js'
 import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
 import { cancelDelayed, listDelayed } from './delayed.js'
-import { listGroups, showGroup } from './groups.js'
+import { giveUp, listGroups, showGroup } from './groups.js'
 import { listLiteMessages, listLiteTopics, tailLiteTopic } from './lite-topics.js'
 import { listMessages, showMessage, messageStatus } from './messages.js'
 import type { Monitor } from './monitor.js'
@@ -66,6 +66,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
       ['/api/delayed/cancel', (query, options) => cancelDelayed(admin, query, options)],
       ['/api/schedules/set', (query, _options, _report, body) => setSchedule(admin, query, body)],
       ['/api/schedules/change', query => changeSchedule(admin, query)],
+      ['/api/group/give-up', (query, options) => giveUp(admin, query, options)],
       ['/api/offsets/reset', (query, options) => reset(admin, query, options)]
     ])
   }

@@ -1,19 +1,22 @@
 import type { Admin } from '../admin/admin.js'
+import type { BlockingMessage } from '../admin/groups/blocking.js'
+import { blockedText } from '../admin/groups/blocking.js'
 import type { GroupLag } from '../admin/groups/lag.js'
 import { oldestWaitingOffset } from '../admin/groups/lag-figures.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
+import type { GiveUpOutcome } from '../client/blocking.js'
 import { deliveriesOf, readGroup } from '../doctor/group.js'
 import { ClientErrorCode, RouteError } from '../errors.js'
 import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { isError } from '../realm.js'
-import { readBack, rowOf } from './messages.js'
+import { messageAt, readBack, rowOf } from './messages.js'
 import type { Monitor } from './monitor.js'
 import { stateOf } from './monitor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
 import { finishedRate } from './rates.js'
-import type { GroupDetails, GroupMember, GroupPage, GroupRow, MessageRow } from './types.js'
+import type { BlockingRow, GroupDetails, GroupMember, GroupPage, GroupRow, MessageRow } from './types.js'
 
 const GROWTH_MS = 5 * 60_000
 const RECENT_FAILURES = 10
@@ -54,10 +57,11 @@ export async function showGroup(
 ): Promise<GroupDetails> {
   const group = query.text('group')
   const snapshot = await readGroup(admin, group, undefined, options)
-  const { progress, members, infos } = snapshot
+  const { progress, members, infos, blocking } = snapshot
   const { reported, deadLetters } = progress
   const queues = reported.broadcasting ? [] : reported.queues.toSorted((a, b) => b.lag.compare(a.lag))
-  const [oldest, failures] = await Promise.all([
+  const [delayed, oldest, failures] = await Promise.all([
+    orFailed(admin.groups.delayedRetries(group, options)),
     orFailed(oldestWaiting(admin, { ...reported, queues }, options)),
     orFailed(recentFailures(admin, group, reported, options))
   ])
@@ -94,9 +98,29 @@ export async function showGroup(
     members: { total: infos.length, rows },
     failedTps: deliveriesOf(group, infos).failedTps,
     deadLetters: isError(deadLetters) ? null : deadLetters,
+    delayedRetries: delayed,
+    blocking: { total: blocking.total, rows: blocking.messages.slice(0, PAGE_ROWS).map(blockingRow) },
     oldest,
     failures
   }
+}
+
+/** Makes a dead letter of a message that blocks a group. */
+export async function giveUp(
+  admin: Admin,
+  query: Query,
+  options: AdminCallOptions
+): Promise<{ outcome: GiveUpOutcome }> {
+  const message = await messageAt(admin, query, options)
+  // Without the signal: closing the page must not leave a dead letter whose offset has not moved.
+  return { outcome: await admin.messages.giveUp(message, query.text('group')) }
+}
+
+function blockingRow(message: BlockingMessage): BlockingRow {
+  const { queue, offset, msgId, keys = '', attempts, failure } = message
+  const { topic, brokerName, queueId } = queue
+  const position = { topic, brokerName, queueId, queueOffset: offset.toNumber() }
+  return { ...position, msgId, keys, blocks: blockedText(message), attempts, ...(failure && { failure }) }
 }
 
 /** The oldest message that the group has not consumed, as a list of one or none. */

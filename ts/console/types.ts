@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
+import type { ResetTotals } from '../admin/groups/reset-effect.js'
 import type { ControllerStatus, ReplicaGroup } from '../admin/failover/failover-state.js'
 import type { FailureReason } from '../admin/dead-letters/failure-reasons.js'
 import type { GroupLimitState } from '../client/group-limits.js'
@@ -237,6 +238,9 @@ export interface GroupDetails {
   readonly failedTps: number
   /** Not replayed; null if they cannot be counted. */
   readonly deadLetters: number | null
+  /** Retries in their back-off, which `state.lag` leaves out. */
+  readonly delayedRetries: { readonly count: number; readonly isComplete: boolean } | Failed
+  readonly blocking: Page<BlockingRow>
   /** The oldest message that it has not consumed, if there is one. */
   readonly oldest: readonly MessageRow[] | Failed
   /** Retries and dead letters, newest first. */
@@ -272,17 +276,25 @@ export interface GroupMember {
 }
 
 /** What an offset reset does. */
-export interface ResetPlan {
-  /** Set for a lite group. It has an offset in each lite topic, so the other members are empty. */
-  readonly isLite?: true
+export interface ResetPlan extends ResetTotals {
   readonly queues: readonly {
     readonly brokerName: string
     readonly queueId: number
     readonly from: number
     readonly to: number
+    readonly skipped: number
+    readonly redelivered: number
   }[]
-  readonly skipped: number
-  readonly redelivered: number
+}
+
+/** A message that an orderly group retries, while later ones wait behind it. */
+export interface BlockingRow extends MessagePosition {
+  readonly msgId: string
+  readonly keys: string
+  /** What waits behind it. */
+  readonly blocks: string
+  readonly attempts: number
+  readonly failure?: MessageFailure
 }
 
 /** The position of a stored message. */

@@ -1,14 +1,17 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
-import type { ConsumerInfo } from '../admin/groups/clients.js'
+import type { BlockingMessages } from '../admin/groups/blocking.js'
+import { blockingOfMembers } from '../admin/groups/blocking.js'
 import { blockingLimit, isUnknownGroup } from '../admin/groups/lag-figures.js'
 import type { GroupMembers, GroupSubscription } from '../admin/groups/group-members.js'
+import type { MemberInfo } from '../admin/groups/member-infos.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import type { ConsumeStatus } from '../client/consumer-info.js'
 import { BrokerError, NotSupportedError, TimeoutError, toError } from '../errors.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { addressOf } from '../admin/servers/broker-address.js'
 import { asArgument, counted } from '../format.js'
+import { blockingFindings, fateOfFailures } from './blocking.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import type { Deliveries, Progress } from './progress.js'
@@ -18,18 +21,13 @@ import { hangingWorkers, unlimitedBrokers, unlimitedMembers } from './workers.js
 import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { isError } from '../realm.js'
 
-/** A connected member and its running info. */
-export interface Member {
-  readonly clientId: string
-  readonly info: ConsumerInfo | Error
-}
-
 /** The state of a group at one moment. */
 export interface GroupSnapshot {
   readonly progress: Progress
   /** Undefined if no member is connected. */
   readonly members: GroupMembers | undefined
-  readonly infos: readonly Member[]
+  readonly infos: readonly MemberInfo[]
+  readonly blocking: BlockingMessages
 }
 
 /** What {@link judgeGroup} needs besides a snapshot. */
@@ -89,7 +87,7 @@ export async function readGroup(
     readProgress(admin, group, topic, options),
     admin.groups.members(group, options)
   ])
-  const ask = async ({ clientId }: { readonly clientId: string }): Promise<Member> => {
+  const ask = async ({ clientId }: { readonly clientId: string }): Promise<MemberInfo> => {
     // The clients of one process differ only after the `#`.
     const process = clientId.split('#')[0]!
     const info = silent?.get(process) ?? (await admin.clients.consumer(group, clientId, options).catch(toError))
@@ -97,7 +95,11 @@ export async function readGroup(
     return { clientId, info }
   }
   const infos = await Promise.all((members?.connections ?? []).map(ask))
-  return { progress, members, infos }
+  // Only gRPC consumers pop in order.
+  const asksBroker =
+    progress.lag > 0 && infos.some(({ info }) => !isError(info) && info.properties['protocol'] === 'GRPC_V2')
+  const blocking = asksBroker ? await admin.groups.blocking(group, options) : blockingOfMembers(infos)
+  return { progress, members, infos, blocking }
 }
 
 /** The findings for a snapshot; one `ok` if nothing is wrong. */
@@ -133,7 +135,8 @@ export async function judgeGroup(
     ...infos.flatMap(member => refusedPulls(group, member)),
     ...unlimitedMembers(group, snapshot),
     ...hangingWorkers(group, infos),
-    ...failureFindings(group, deliveriesOf(group, infos, topic), progress),
+    ...blockingFindings(group, snapshot, topic),
+    ...failureFindings(group, deliveriesOf(group, infos, topic), progress, fateOfFailures(snapshot)),
     ...(broadcasts ? [] : [...lossFindings(group, before, progress), ...backlogFindings(group, before, progress)])
   ]
   if (findings.length > 0) return findings
@@ -147,7 +150,7 @@ export async function judgeGroup(
 }
 
 /** Adds up the delivery counters of members, for one topic and its retries or for all topics. */
-export function deliveriesOf(group: string, members: readonly Member[], only?: string): Deliveries {
+export function deliveriesOf(group: string, members: readonly MemberInfo[], only?: string): Deliveries {
   const counts = members
     .flatMap(({ info }) => (isError(info) ? [] : Object.entries(info.status)))
     .filter(([topic]) => only === undefined || topic === only || topic.startsWith(retryTopicOf(group)))
@@ -163,7 +166,7 @@ export async function examineGroupAtProxy(admin: Admin, group: string): Promise<
   return [ok(`group ${group} has ${counted(members.connections.length, 'member')}; its lag is unknown`)]
 }
 
-function refusedPulls(group: string, { clientId, info }: Member): Finding[] {
+function refusedPulls(group: string, { clientId, info }: MemberInfo): Finding[] {
   const cause = isError(info) ? undefined : info.properties['PROP_PULL_ERROR']
   if (!cause) return []
   return [
@@ -185,7 +188,7 @@ function disabledFindings(group: string, where: readonly string[]): Finding[] {
 }
 
 /** Members that subscribe differently lose messages, unless their brokers defer those. */
-function subscriptionsOf(group: string, members: readonly Member[], { defersMessages }: GroupMembers): Finding[] {
+function subscriptionsOf(group: string, members: readonly MemberInfo[], { defersMessages }: GroupMembers): Finding[] {
   const bySubscription = new Map<string, string[]>()
   for (const { clientId, info } of members) {
     if (isError(info)) continue
@@ -219,7 +222,7 @@ async function unreadQueues(
   admin: Admin,
   group: string,
   { subscriptions, messageModel, consumeType }: GroupMembers,
-  members: readonly Member[],
+  members: readonly MemberInfo[],
   only: string | undefined
 ): Promise<Finding[]> {
   // POP members are not assigned queues, and SDKs behind Apache's proxy do not report their state.

@@ -1,3 +1,4 @@
+import type Long from 'long'
 import type { Admin } from '../admin/admin.js'
 import { failureText } from '../admin/dead-letters/failure-reasons.js'
 import { blockingLimit, expiredOf, oldestWaitingOffset } from '../admin/groups/lag-figures.js'
@@ -6,6 +7,7 @@ import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { asArgument, counted, grouped, span } from '../format.js'
 import { toError } from '../errors.js'
 import type { MessageFailure } from '../message/failure.js'
+import type { MessageQueue } from '../message/message-queue.js'
 import { RETRY_PREFIX } from '../message/topics.js'
 import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
@@ -86,19 +88,30 @@ async function readLastFailure(
   return failures.sort((a, b) => a.timestamp - b.timestamp).at(-1)
 }
 
-function lastError(lastFailure: MessageFailure | undefined): string {
+/** The end of a finding's text. */
+export function lastError(lastFailure: MessageFailure | undefined): string {
   if (lastFailure === undefined) return ''
   const text = failureText(lastFailure)
   return `; last error: ${text.length > MAX_ERROR_LENGTH ? `${text.slice(0, MAX_ERROR_LENGTH)}…` : text}`
 }
 
-/** Listener failures, as the members count them. Offsets pass failed messages, so the lag does not show them. */
+/** The flags with which a command names a message. */
+export function positionFlags({ topic, brokerName, queueId }: MessageQueue, offset: Long): string {
+  return `-t ${asArgument(topic)} --queue ${brokerName}:${queueId} --offset ${offset}`
+}
+
+/**
+ * Listener failures, as the members count them. Offsets pass failed messages, so the lag does not show them.
+ *
+ * @param fate what becomes of a failed message
+ */
 export function failureFindings(
   group: string,
   { okTps, failedTps, failedLastHour }: Deliveries,
-  progress: Progress
+  progress: Progress,
+  fate: string
 ): Finding[] {
-  const advice = "see the consumers' logs for the errors; failed messages are retried, then become dead letters"
+  const advice = `see the consumers' logs for the errors; ${fate}`
   const cause = lastError(progress.lastFailure)
   if (failedTps > 0 && okTps === 0)
     return [fault(`every delivery to group ${group} failed in the last minute${cause}`, advice)]
@@ -178,12 +191,13 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   const stuck = standing.filter(isOverdue)
   if (stuck.length > 0) {
     const age = stuck.some(each => each.oldestAgeMs === undefined) ? 'of unknown age' : `older than ${span(STUCK_MS)}`
+    const first = positionFlags(stuck[0]!.queue, oldestWaitingOffset(stuck[0]!, after.reported)!)
     return [
       warning(
         `${waiting}, and is stuck at a message ${age} in ${namesOf(stuck)}${cause}`,
         limit !== undefined
           ? `check whether the listener hangs; if not, ${raise}`
-          : `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : 'an offset stays at the oldest unfinished message'}`
+          : `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : `an offset stays at the oldest unfinished message, which rocketmq-native messages show ${first} prints`}`
       )
     ]
   }

@@ -1,5 +1,6 @@
 /** Findings about the limits of a group, and about POP workers that hang. */
 import type { GroupLimits } from '../admin/groups/group-limit-settings.js'
+import type { MemberInfo } from '../admin/groups/member-infos.js'
 import { limitsText } from '../client/group-limits.js'
 import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../client/consumer-info.js'
 import { asArgument, counted, span } from '../format.js'
@@ -7,7 +8,7 @@ import { RETRY_PREFIX } from '../message/topics.js'
 import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { warning } from './finding.js'
-import type { GroupSnapshot, Member } from './group.js'
+import type { GroupSnapshot } from './group.js'
 
 const LIMIT_FLAGS = [
   ['maxInFlight', '--max-in-flight'],
@@ -37,7 +38,7 @@ export function unlimitedMembers(group: string, { progress, members, infos }: Gr
   const { limits } = progress.reported
   if (limits === undefined) return []
   // Java's push consumer declares the same type for both, and pulls its retry topic even when it pops.
-  const pulls = ({ info }: Member): boolean =>
+  const pulls = ({ info }: MemberInfo): boolean =>
     isError(info)
       ? members?.consumeType !== 'CONSUME_POP'
       : info.queues.some(({ queue }) => !queue.topic.startsWith(RETRY_PREFIX))
@@ -52,7 +53,7 @@ export function unlimitedMembers(group: string, { progress, members, infos }: Gr
 }
 
 /** A POP member renews the invisible time for as long as a call runs, so neither lag nor retries show that it hangs. */
-export function hangingWorkers(group: string, members: readonly Member[]): Finding[] {
+export function hangingWorkers(group: string, members: readonly MemberInfo[]): Finding[] {
   return members.flatMap(({ clientId, info }) => {
     if (isError(info)) return []
     const [slow, longestMs, workers] = [SLOW_CALLS_PROPERTY, LONGEST_CALL_PROPERTY, 'PROP_THREADPOOL_CORE_SIZE'].map(

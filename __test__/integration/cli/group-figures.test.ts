@@ -184,9 +184,9 @@ describe('the figures of a group', () => {
       })
     const first = (await sample(1)).progress
     await sendTexts(producer, 'Uncounted', numbered('job', 30))
-    const { progress, members } = await sample(31)
+    const { progress, members, blocking } = await sample(31)
     const infos = [{ clientId: 'silent', info: new Error('it does not respond') }]
-    const later = { members, infos, progress: { ...progress, atMs: first.atMs + 10_000 } }
+    const later = { members, infos, blocking, progress: { ...progress, atMs: first.atMs + 10_000 } }
     assert.equal(finishedRate('uncounted', later, first).toFixed(3), '3.000')
   })
 

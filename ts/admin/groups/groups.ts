@@ -2,6 +2,8 @@ import { InvalidArgumentError, RouteError } from '../../errors.js'
 import { compareMessageQueues, compareText } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import { ResponseBody } from '../requests/response-body.js'
+import type { BlockingMessages } from './blocking.js'
+import { blockingOfMembers, blockingOfPops } from './blocking.js'
 import {
   attributeChanges,
   checkHasLimits,
@@ -25,6 +27,9 @@ import type { GroupTopicSettings } from './group-topic-settings.js'
 import type { GroupLag, QueueTimeSpan } from './lag.js'
 import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
+import { readMemberInfos } from './member-infos.js'
+import type { DelayedRetries } from './retry-counts.js'
+import { readDelayedRetries } from './retry-counts.js'
 import { readPages } from '../requests/pages.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
@@ -236,6 +241,35 @@ export class GroupAdmin {
       throw new RouteError(`group ${group} does not exist on any broker`, { reason: 'notFound' })
     }
     return lag
+  }
+
+  /**
+   * How many pulled messages have failed and wait for their retry. {@link lag} includes a retry only when it is due.
+   *
+   * @param options `topic` limits it to the messages of one topic
+   * @throws RouteError if a master is down
+   */
+  async delayedRetries(
+    group: string,
+    options: AdminCallOptions & { readonly topic?: string | undefined } = {}
+  ): Promise<DelayedRetries> {
+    return readDelayedRetries(this.#requests, checkedGroup(group), options)
+  }
+
+  /**
+   * The failed messages that an orderly group retries, while their queue or key waits. `admin.messages.giveUp()` makes
+   * one a dead letter. The result is empty for a group that is not orderly, and for one that pulls and has no members.
+   *
+   * @throws RouteError if the group does not exist, or a master is down
+   */
+  async blocking(group: string, options: AdminCallOptions = {}): Promise<BlockingMessages> {
+    const [lag, members] = await Promise.all([this.lag(group, options), this.members(group, options)])
+    if (members !== undefined && !lag.pop)
+      return blockingOfMembers(await readMemberInfos(this.#requests, group, members, options))
+    const [first] = lag.queues
+    const config =
+      first && (await this.config(group, await this.#requests.masterAddress(first.queue, options), options))
+    return blockingOfPops(this.#requests, group, config?.consumeMessageOrderly === true ? lag.queues : [], options)
   }
 
   /** The sorted topics for which a group has committed offsets. */

@@ -7,6 +7,7 @@ import { compareMessageQueues, compareText } from '../../message/message-queue.j
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { subscribeQueues } from '../../route/topic-route-data.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import { ResponseBody } from '../requests/response-body.js'
 import { isNativeBroker } from '../servers/runtime-info.js'
@@ -16,23 +17,12 @@ import { readMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
 import { readConsumedTopics } from './lag.js'
 import { isLiteGroupOf } from './lite-groups.js'
+import type { OffsetMove, QueuePosition, ResetEffect, Target } from './reset-preview.js'
+import { ResetPreview, liteResetEffect } from './reset-preview.js'
 import { firstStoredSince } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
 import { hasResponseCode, unlessRefused } from '../requests/requests.js'
 import type { TopicAdmin } from '../topics/topics.js'
-
-/** A group's position in a queue. */
-export interface QueuePosition {
-  readonly queue: MessageQueue
-  /** The offset of the next message that the group gets. */
-  readonly offset: Long
-}
-
-/** How a reset would move a group in one queue. */
-export interface OffsetMove extends QueuePosition {
-  /** The offset of the next message that the group would get without the reset. */
-  readonly from: Long
-}
 
 /** A member's position in a queue. */
 export interface MemberPosition extends QueuePosition {
@@ -104,6 +94,9 @@ export class OffsetAdmin {
    * Apache's 5.x brokers pass it to running members in the response to their next pull, which can take 15 seconds.
    * A broadcasting group can be reset only while its members are running, because they keep the offsets.
    *
+   * On this package's broker, a reset to `end` also drops the jobs that the group has popped and not finished, with their
+   * retries. All other retries and jobs in flight stay; {@link resetEffect} counts them.
+   *
    * @param to a time for the first message stored at or after it, `begin` for the oldest message, or `end` for new messages only
    * @returns the new offset in each queue; for a lite group, the sum over its lite topics on each broker
    * @throws RouteError if the topic does not exist or a master is down, BrokerError (26) if a broker does not have the group
@@ -146,23 +139,37 @@ export class OffsetAdmin {
     to: Date | number | 'begin' | 'end',
     options: AdminCallOptions = {}
   ): Promise<OffsetMove[]> {
-    const [lag, { queues }] = await Promise.all([
-      this.#groups.lag(group, { ...options, topic }),
-      this.#topics.stats(topic, options)
-    ])
+    const lag = await this.#groups.lag(group, { ...options, topic })
     if (lag.queues.some(({ lite }) => lite))
       throw new NotSupportedError(
         `group ${group} has an offset in each lite topic of ${topic}, so its reset has no preview`
       )
-    // Not the committed offset, which may point at messages that have expired.
-    const current = new Map(lag.queues.map(each => [each.queue.key, each.brokerOffset.sub(each.lag)]))
-    return Promise.all(
-      queues.map(async ({ queue, minOffset, maxOffset }) => ({
-        queue,
-        from: current.get(queue.key) ?? minOffset,
-        offset: to === 'begin' ? minOffset : to === 'end' ? maxOffset : await this.search(queue, to, options)
-      }))
-    )
+    const preview = await ResetPreview.open(this.#requests, [group, topic], lag, options)
+    return Promise.all((await this.#targets(topic, to, options)).map(target => preview.move(target)))
+  }
+
+  /**
+   * How many messages {@link reset} would skip and redeliver, and how many retries it would keep. It changes nothing.
+   * The counts allow for the filter and the progress of connected members. `caveats` says where they cannot.
+   *
+   * @param to as for {@link reset}, or a position in one queue of the topic, as for {@link set}
+   * @throws RouteError if the topic does not exist or a master is down
+   * @throws InvalidArgumentError for a position in a queue that the topic lacks, or of a lite group
+   */
+  async resetEffect(
+    group: string,
+    topic: string,
+    to: Date | number | 'begin' | 'end' | QueuePosition,
+    options: AdminCallOptions = {}
+  ): Promise<ResetEffect> {
+    const lag = await this.#groups.lag(group, { ...options, topic })
+    if (lag.queues.some(({ lite }) => lite)) {
+      if (isPosition(to)) throw noOffsetsInQueues(group, topic)
+      return liteResetEffect(lag, to === 'end')
+    }
+    const preview = await ResetPreview.open(this.#requests, [group, topic], lag, options)
+    const targets = isPosition(to) ? [await this.#target(topic, to, options)] : await this.#targets(topic, to, options)
+    return preview.effect(targets, to === 'end')
   }
 
   /**
@@ -175,10 +182,7 @@ export class OffsetAdmin {
     const wanted = toLong('the offset', offset)
     const address = await this.#requests.masterAddress(checkQueue(queue), options)
     await this.#checkNotLite(group, queue.topic, [{ brokerName: queue.brokerName, address }], options)
-    const [min, max] = await Promise.all([this.min(queue, options), this.max(queue, options)])
-    if (wanted.lt(min) || wanted.gt(max)) {
-      throw new InvalidArgumentError(`${queue.toString()} has offsets ${min} to ${max}, so ${wanted} is out of range`)
-    }
+    await this.#checkInRange(queue, wanted, options)
     await this.#checkMovable(group, [{ brokerName: queue.brokerName, address }], options)
     await whileMasterMoves(this.#requests.limits(options), async isRepeat => {
       const master = isRepeat ? await this.#requests.masterAddress(queue, options) : address
@@ -256,6 +260,34 @@ export class OffsetAdmin {
       .sort((a, b) => compareText(a.clientId, b.clientId) || compareMessageQueues(a.queue, b.queue))
   }
 
+  async #targets(topic: string, to: Date | number | 'begin' | 'end', options: AdminCallOptions): Promise<Target[]> {
+    const { queues } = await this.#topics.stats(topic, options)
+    return Promise.all(
+      queues.map(async ({ queue, minOffset, maxOffset }) => ({
+        queue,
+        minOffset,
+        offset: to === 'begin' ? minOffset : to === 'end' ? maxOffset : await this.search(queue, to, options)
+      }))
+    )
+  }
+
+  async #target(topic: string, { queue, offset }: QueuePosition, options: AdminCallOptions): Promise<Target> {
+    const { key, brokerName, queueId } = checkQueue(queue)
+    if (!subscribeQueues(topic, await this.#requests.route(topic, options)).some(each => each.key === key))
+      throw new InvalidArgumentError(
+        `topic ${topic} has no queue ${brokerName}:${queueId}; topics show lists its queues`
+      )
+    const wanted = toLong('the offset', offset)
+    return { queue, offset: wanted, minOffset: await this.#checkInRange(queue, wanted, options) }
+  }
+
+  /** Returns the offset of the queue's oldest message. */
+  async #checkInRange(queue: MessageQueue, wanted: Long, options: AdminCallOptions): Promise<Long> {
+    const [min, max] = await Promise.all([this.min(queue, options), this.max(queue, options)])
+    if (wanted.gte(min) && wanted.lte(max)) return min
+    throw new InvalidArgumentError(`${queue.toString()} has offsets ${min} to ${max}, so ${wanted} is out of range`)
+  }
+
   /**
    * A broker that leaves resets to the members ignores queue and offset, and would send them to the beginning of all queues
    * (`broker/processor/AdminBrokerProcessor.java#resetOffset`).
@@ -298,10 +330,7 @@ export class OffsetAdmin {
     brokers: readonly BrokerAt[],
     options: AdminCallOptions
   ): Promise<void> {
-    if (!(await isLiteGroupOf(this.#requests, brokers, group, topic, options))) return
-    throw new InvalidArgumentError(
-      `group ${group} has an offset in each lite topic of ${topic}, and none in its queues: reset it to a time, or subscribe with a start`
-    )
+    if (await isLiteGroupOf(this.#requests, brokers, group, topic, options)) throw noOffsetsInQueues(group, topic)
   }
 
   /** Apache's broker would move offsets in the parent's queues, which a lite group does not read. */
@@ -407,6 +436,16 @@ export class OffsetAdmin {
     const { brokerApi } = this.#requests.instance
     await brokerApi.updateConsumerOffset(address, group, queue, offset, this.#requests.limits(options))
   }
+}
+
+function isPosition(to: unknown): to is QueuePosition {
+  return typeof to === 'object' && to !== null && 'queue' in to
+}
+
+function noOffsetsInQueues(group: string, topic: string): InvalidArgumentError {
+  return new InvalidArgumentError(
+    `group ${group} has an offset in each lite topic of ${topic}, and none in its queues: reset it to a time, or subscribe with a start`
+  )
 }
 
 function positionOf([queue, offset]: [MessageQueue, unknown]): QueuePosition {

@@ -1,4 +1,5 @@
 import { checkedSignal } from '../../abort-listeners.js'
+import type { GiveUpOutcome } from '../../client/blocking.js'
 import type { CMResult, ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import { CM_RESULTS } from '../../client/consumer-info.js'
 import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
@@ -27,6 +28,7 @@ import type { OffsetAdmin } from '../groups/offsets.js'
 import { queueOf, readQueue } from '../requests/read-queue.js'
 import type { FindByKeyOptions, KeyLookupOptions } from './by-key.js'
 import { checkedMax, findByKey, readByKey } from './by-key.js'
+import { GivingUp } from './give-up.js'
 import { republish, sendCopy, sendMessage } from './redelivery.js'
 import type { NextTimers, NextTimersOptions } from './timers.js'
 import { nextTimers, recallTimer } from './timers.js'
@@ -255,6 +257,19 @@ export class MessageAdmin {
       remark: result.text('remark'),
       spentTimeMills: result.number('spentTimeMills')
     }
+  }
+
+  /**
+   * Makes a dead letter of a message that blocks an orderly group, after which its queue or key goes on. No other message
+   * is skipped. `admin.groups.blocking()` lists such messages. A member that retries the message makes one last attempt
+   * first. If the group has no members, it has to be the group's next message in its queue.
+   *
+   * @throws InvalidArgumentError if the message does not block the group; BrokerError (604) for that in an orderly pop
+   * @throws NotSupportedError while the member with its queue is Apache's client or a release up to 0.9.0, or members
+   *   pop from such a broker. Stop the members then, and repeat the call
+   */
+  async giveUp(message: MessageExt, group: string, options: AdminCallOptions = {}): Promise<GiveUpOutcome> {
+    return new GivingUp(this.#requests, checkMessage(message), checkedGroup(group), options).run(this.#offsets)
   }
 
   /**

@@ -1,8 +1,11 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { DEAD_LETTER_PREFIX, deadLetterTopicOf, popRetryTopics } from '../../message/topics.js'
 import { DeadLetterQueue } from '../dead-letters/dead-letter-queue.js'
+import type { BlockingMessages } from '../groups/blocking.js'
+import { blockingOfMembers } from '../groups/blocking.js'
 import type { GroupMembers, GroupSubscription } from '../groups/group-members.js'
 import { readMembers } from '../groups/group-members.js'
+import { readMemberInfos } from '../groups/member-infos.js'
 import { matchesSql, queueOf, readMessage } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
 import { unlessRefused } from '../requests/requests.js'
@@ -10,6 +13,7 @@ import type { Copies, CopyQuery, StoredCopy } from './copies.js'
 import { findCopies, isDelayed, newestOf, queryIndex, storedIn } from './copies.js'
 import type { Delivery } from './delivery.js'
 import { readDelivery } from './delivery.js'
+import { withBlocking } from './held-by-member.js'
 import { liteProgress } from './lite.js'
 import type { Progress } from './types.js'
 
@@ -40,6 +44,7 @@ export class GroupView {
   readonly #requests: AdminRequests
   readonly #brokers: readonly BrokerAt[]
   readonly #options: AdminCallOptions
+  #blocking: Promise<BlockingMessages> | undefined
 
   private constructor(
     requests: AdminRequests,
@@ -167,7 +172,7 @@ export class GroupView {
     const delivery = await readDelivery(this.#requests, this.group, original, this.#options)
     // The count and the reason of a dead letter belong to the group that failed.
     const earlier = message.topic.startsWith(DEAD_LETTER_PREFIX) ? { attempts: 0 } : failuresOf(message)
-    const progress = this.#progressOf(delivery, earlier, message)
+    const progress = await this.#progressWithMembers(delivery, earlier, message)
     if (delivery.stage !== 'passed' && delivery.stage !== 'offsetPassed') return result(progress)
     const matches = await this.#matchesFilter(message)
     if (matches === false) return result({ state: 'filtered', attempts: 0 })
@@ -200,10 +205,22 @@ export class GroupView {
     const earlier = failuresOf(message)
     if (!isDelayed(message)) {
       const delivery = await readDelivery(this.#requests, this.group, copy, this.#options)
-      return this.#progressOf(delivery, earlier, message)
+      return this.#progressWithMembers(delivery, earlier, message)
     }
     if (pending === undefined) return { state: 'unknown', ...earlier, detail: 'its retry was deleted' }
     return { state: 'retrying', ...earlier, ...(pending.dueAt && { nextAttemptAt: pending.dueAt }) }
+  }
+
+  async #progressWithMembers(
+    delivery: Delivery,
+    earlier: Omit<Progress, 'state'>,
+    message: MessageExt
+  ): Promise<Progress> {
+    const progress = this.#progressOf(delivery, earlier, message)
+    const mayBeHeld = ['pulled', 'offsetBehind', 'noOffset'].includes(delivery.stage)
+    if (!mayBeHeld || !this.#isPulling()) return progress
+    this.#blocking ??= readMemberInfos(this.#requests, this.group, this.members, this.#options).then(blockingOfMembers)
+    return withBlocking(progress, message, await this.#blocking)
   }
 
   /** @param earlier the attempts before this record was stored */

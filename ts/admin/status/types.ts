@@ -29,7 +29,7 @@ export interface MessageStatus {
   /** Absent if no group consumes the topic yet. */
   readonly group?: string
   readonly state: MessageState
-  /** How many attempts have started. Those that a consumer repeats by itself, as an orderly one does, count once it gives up. */
+  /** How many attempts have started. The retries of an orderly member of Apache's client count once it gives up. */
   readonly attempts: number
   /** When a scheduled or retrying message is due, in milliseconds since the epoch. Absent if it is due already, or that is unknown. */
   readonly nextAttemptAt?: number

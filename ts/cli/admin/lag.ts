@@ -24,7 +24,8 @@ const UNCOUNTED = 'dead letters could not be counted; rocketmq-native dlq shows 
 const NOTES = `
 LAG is the number of unconsumed messages, FETCHED the part of it that members
 have fetched, and BEHIND the age of the oldest one. Retries that are due count
-under the topic %RETRY%<group>. "?" means that the broker does not report it.`
+under the topic %RETRY%<group>, and -g also counts those in their back-off. "?"
+means that the broker does not report it.`
 
 /** `rocketmq-native lag` */
 export function lagCommand(terminal: Terminal): Command {
@@ -56,17 +57,24 @@ export interface GroupReport extends GroupLag {
   readonly deadLetters: number | null
   /** Retries that are due, when `queues` are those of one topic. */
   readonly retries?: number
+  /** Retries in their back-off, which no lag includes. Absent if the brokers count none. */
+  readonly delayedRetries?: number
 }
 
 /** @throws RouteError when no broker knows the group */
 export async function readGroup(admin: Admin, group: string, topic?: string): Promise<GroupReport> {
-  const [all, deadLetters] = await Promise.all([admin.groups.lag(group), countDeadLetters(admin, group)])
-  if (topic === undefined) return { ...all, deadLetters }
+  const [all, deadLetters, delayed] = await Promise.all([
+    admin.groups.lag(group),
+    countDeadLetters(admin, group),
+    admin.groups.delayedRetries(group, { topic })
+  ])
+  const failed = { deadLetters, ...(delayed.count > 0 && { delayedRetries: delayed.count }) }
+  if (topic === undefined) return { ...all, ...failed }
   const retries = total(
     all.queues.filter(({ queue }) => queue.topic === retryTopicOf(group)),
     'lag'
   )
-  return { ...(await admin.groups.lag(group, { topic })), deadLetters, retries }
+  return { ...(await admin.groups.lag(group, { topic })), ...failed, retries }
 }
 
 function countDeadLetters(admin: Admin, group: string): Promise<number | null> {
@@ -192,7 +200,7 @@ function overviewLines(lags: readonly TopicLag[], none: string, width: number): 
 
 /** A table of the queues of a group, and the totals. */
 export function lagLines(report: GroupReport, width: number): string[] {
-  const { queues, lag, consumeTps, deadLetters, retries = 0 } = report
+  const { queues, lag, consumeTps, deadLetters, retries = 0, delayedRetries = 0 } = report
   if (report.broadcasting) return [`the lag of the group is unknown: ${BROADCASTS}`, ...skipNotes(report)]
   if (queues.length === 0) return ['the group has consumed nothing yet']
   const rows = queues.map(each => [
@@ -217,6 +225,7 @@ export function lagLines(report: GroupReport, width: number): string[] {
     ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${asArgument(parent)}" lists`]),
     ...(limit === undefined ? [] : [limitNote(limit)]),
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
+    ...(delayedRetries > 0 ? [`${counted(delayedRetries, 'failed message')} in back-off, not part of the lag`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),
     ...skipNotes(report),
     ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])

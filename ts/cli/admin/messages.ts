@@ -14,15 +14,17 @@ import { addHelpCommand } from '../help.js'
 import { grouped, size } from '../../format.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
+import { blockingCommand, giveUpCommand } from './blocking.js'
 import type { AdminCommandOptions, ReportGap } from './command.js'
 import { adminCommand, clock, show, toJson, watchOption, withAdmin } from './command.js'
 import { exportCommand } from './export.js'
 import { importCommand } from './import.js'
+import type { MessageFlags } from './named-message.js'
+import { namedMessage, namingMessage } from './named-message.js'
 import type { TimeRange } from './time-range.js'
 import { offsetRanges, withTimeRange } from './time-range.js'
 
-interface Options extends AdminCommandOptions, TimeRange {
-  readonly topic: string
+interface Options extends AdminCommandOptions, MessageFlags, TimeRange {
   readonly key?: string
   readonly group?: string
   readonly max: number
@@ -41,9 +43,9 @@ export function messagesCommand(terminal: Terminal): Command {
       .action((options: Options) => find(terminal, options))
   )
   messages.addCommand(
-    withTopic(adminCommand('show', 'print a message and its delivery state in each group'))
-      .argument('<id>', 'its msgId or offsetMsgId')
-      .action((id: string, options: Options) => describe(terminal, id, options))
+    namingMessage(adminCommand('show', 'print a message and its delivery state in each group')).action(
+      (id: string | undefined, options: Options) => describe(terminal, id, options)
+    )
   )
   messages.addCommand(
     withTopic(adminCommand('status', 'print whether a message is scheduled, waiting, running, retrying, done or dead'))
@@ -55,11 +57,11 @@ export function messagesCommand(terminal: Terminal): Command {
       .action((id: string | undefined, options: Options) => status(terminal, id, options))
   )
   messages.addCommand(
-    withTopic(adminCommand('resend', 'send a copy of a message'))
-      .argument('<id>', 'its msgId or offsetMsgId')
+    namingMessage(adminCommand('resend', 'send a copy of a message'))
       .option('--to <topic>', 'send it to this topic instead')
-      .action((id: string, options: Options) => resend(terminal, id, options))
+      .action((id: string | undefined, options: Options) => resend(terminal, id, options))
   )
+  messages.addCommand(blockingCommand(terminal)).addCommand(giveUpCommand(terminal))
   messages.addCommand(exportCommand(terminal)).addCommand(importCommand(terminal))
   addHelpCommand(messages)
   return messages
@@ -135,19 +137,9 @@ export function list(
   for (const line of table(heading, rows, terminal.width, fitting)) terminal.print(line)
 }
 
-async function theMessage(admin: Admin, topic: string, id: string): Promise<MessageExt> {
-  const message = await admin.messages.find(topic, id)
-  if (message !== undefined) return message
-  // It only explains the failure, and needs further permissions.
-  const [found] = await admin.messages.status(topic, { id }).catch(() => [])
-  if (found?.state === 'scheduled' || found?.state === 'recalled')
-    throw new Error(`message ${id} is delayed, and has not reached topic ${topic}: ${statusText(found)}`)
-  throw new Error(`topic ${topic} has no message ${id}; it may have expired`)
-}
-
-async function describe(terminal: Terminal, id: string, options: Options): Promise<void> {
+async function describe(terminal: Terminal, id: string | undefined, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const message = await theMessage(admin, options.topic, id)
+    const message = await namedMessage(admin, id, options)
     const track = await admin.messages.track(message)
     if (options.json) return terminal.print(toJson({ ...jsonOf(message), offsetMsgId: message.offsetMsgId, track }))
     for (const line of [...messageLines(message), '', ...trackLines(track)]) terminal.print(line)
@@ -234,10 +226,13 @@ function statusLines(statuses: readonly MessageStatus[], width: number): string[
   return [...lines, ...stackSection(newest)]
 }
 
-async function resend(terminal: Terminal, id: string, options: Options): Promise<void> {
+async function resend(terminal: Terminal, id: string | undefined, options: Options): Promise<void> {
   const { topic, to } = options
   await withAdmin(terminal, options, async admin => {
-    const msgId = await admin.messages.resend(await theMessage(admin, topic, id), to === undefined ? {} : { topic: to })
+    const msgId = await admin.messages.resend(
+      await namedMessage(admin, id, options),
+      to === undefined ? {} : { topic: to }
+    )
     await show(
       terminal,
       options,

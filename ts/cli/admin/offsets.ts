@@ -1,31 +1,28 @@
-import { Command, InvalidArgumentError } from 'commander'
-import Long from 'long'
+import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { GroupLag } from '../../admin/groups/lag.js'
-import type { OffsetMove } from '../../admin/groups/offsets.js'
-import { resetEffect } from '../../admin/groups/reset-effect.js'
-import { MessageQueue } from '../../message/message-queue.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
+import { effectNotes, effectText } from '../../admin/groups/reset-effect.js'
+import type { QueuePosition, ResetEffect } from '../../admin/groups/reset-preview.js'
 import { time } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { ResourceArgument } from '../namespace.js'
 import { table } from '../table.js'
-import { counted, grouped } from '../../format.js'
+import { grouped } from '../../format.js'
 import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, changeCommand, confirm, show, withAdmin, yesOption } from './command.js'
+import type { PositionFlags } from './position.js'
+import { offsetOption, positionOf, queueOption } from './position.js'
 
-interface Options extends AdminCommandOptions {
+interface Options extends AdminCommandOptions, PositionFlags {
   readonly group: string
   readonly topic: string
   readonly to?: number | 'begin' | 'end'
-  readonly queue?: { readonly brokerName: string; readonly queueId: number }
-  readonly offset?: number
 }
 
 const NOTES = `
 Moving back redelivers messages, and moving forward skips them. Running members
-apply the new offsets within 15 seconds.
+apply the new offsets within 15 seconds. --to end also drops the retries and the
+jobs in flight of POP workers. The command says which retries stay.
 
 Examples:
   rocketmq-native offsets reset -g billing -t Orders --to 10:00
@@ -42,8 +39,8 @@ export function offsetsCommand(terminal: Terminal): Command {
       .requiredOption('-g, --group <group>', 'consumer group')
       .requiredOption('-t, --topic <topic>', 'topic')
       .option('--to <time>', 'begin, end, or a time: now, 10m (ago), 10:30, 2026-12-31T10:30', place)
-      .option('--queue <broker:id>', 'only this queue, with --offset', queue)
-      .option('--offset <n>', 'offset of the next message to deliver', offset)
+      .addOption(queueOption('only this queue, with --offset'))
+      .addOption(offsetOption('offset of the next message to deliver'))
       .addOption(yesOption())
       .addHelpText('after', NOTES)
       .action((options: Options) => reset(terminal, options))
@@ -64,18 +61,6 @@ function place(text: string): number | 'begin' | 'end' {
   return text === 'begin' || text === 'end' ? text : time(text)
 }
 
-function queue(text: string): Options['queue'] {
-  const [, brokerName, queueId] = /^(.+):(\d{1,6})$/.exec(text) ?? []
-  if (brokerName === undefined) throw new InvalidArgumentError('It must be broker:number, such as broker-a:3.')
-  return { brokerName, queueId: Number(queueId) }
-}
-
-function offset(text: string): number {
-  const value = Number(text)
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value)) throw new InvalidArgumentError('It must be a whole number.')
-  return value
-}
-
 async function reset(terminal: Terminal, options: Options): Promise<void> {
   const { group, topic, to } = options
   if (
@@ -85,64 +70,61 @@ async function reset(terminal: Terminal, options: Options): Promise<void> {
     throw new Error('give either --to, or --queue and --offset')
   }
   await withAdmin(terminal, options, async admin => {
-    const lag = await admin.groups.lag(group, { topic })
-    if (lag.queues.some(({ lite }) => lite)) return resetLite(terminal, admin, lag, options)
-    const wanted =
-      to === undefined ? [await singleMove(admin, options)] : await admin.offsets.previewReset(group, topic, to)
-    const present = new Map(wanted.map(each => [each.queue.key, each.from]))
-    const { skipped, redelivered } = resetEffect(wanted)
-    const effect = `skips ${counted(skipped, 'message')} and redelivers ${grouped(redelivered)}`
-    await confirm(terminal, `Reset group ${group} in topic ${topic}? This ${effect}.`, options)
-    if (to === undefined) {
-      for (const each of wanted) await admin.offsets.set(group, each.queue, each.offset)
+    const target = to ?? positionOf(topic, options.queue!, options.offset!)
+    const effect = await admin.offsets.resetEffect(group, topic, target)
+    const notes = effectNotes(effect)
+    const question = `Reset group ${group} in topic ${topic}? This ${effectText(effect)}.`
+    await confirm(terminal, [...notes, question].join(' '), options)
+    if (options.yes) for (const note of notes) terminal.printErrorWrapped(note)
+    if (typeof target === 'object') {
+      await admin.offsets.set(group, target.queue, target.offset)
+      return showMoves(terminal, options, effect, effect.queues)
     }
-    const positions = to === undefined ? wanted : await admin.offsets.reset(group, topic, to)
-    await show(
-      terminal,
-      options,
-      async () => positions,
-      (all, width) =>
-        table(
-          ['BROKER', 'ID', 'FROM', 'TO'],
-          all.map(({ queue: mq, offset: next }) => [
-            mq.brokerName,
-            String(mq.queueId),
-            present.has(mq.key) ? grouped(present.get(mq.key)!.toNumber()) : '-',
-            grouped(next.toNumber())
-          ]),
-          width
-        )
-    )
+    if (effect.offsets === 'lite') return resetLite(terminal, admin, target, options)
+    await showMoves(terminal, options, effect, await admin.offsets.reset(group, topic, target))
   })
 }
 
-/** A lite group has an offset in each lite topic, so there is no preview. */
-async function resetLite(terminal: Terminal, admin: Admin, before: GroupLag, options: Options): Promise<void> {
-  const { group, topic, to } = options
-  if (to === undefined)
-    throw new Error(`group ${group} has an offset in each lite topic, and none in a queue: use --to`)
-  const effect = to === 'end' ? `skips ${counted(before.lag.toNumber(), 'message')}` : 'may skip or redeliver messages'
-  await confirm(terminal, `Reset group ${group} in all its lite topics of ${topic}? This ${effect}.`, options)
+function showMoves(
+  terminal: Terminal,
+  options: Options,
+  before: ResetEffect,
+  positions: readonly QueuePosition[]
+): Promise<void> {
+  const known = before.offsets === 'queues' ? before.queues : []
+  const present = new Map(known.map(({ queue: mq, from }) => [mq.key, grouped(from.toNumber())]))
+  const rows = positions.map(({ queue: mq, offset: next }) => [
+    mq.brokerName,
+    String(mq.queueId),
+    present.get(mq.key) ?? '-',
+    grouped(next.toNumber())
+  ])
+  return show(
+    terminal,
+    options,
+    async () => positions,
+    (_, width) => table(['BROKER', 'ID', 'FROM', 'TO'], rows, width)
+  )
+}
+
+/** A lite group has an offset in each lite topic, so only its lag shows the move. */
+async function resetLite(
+  terminal: Terminal,
+  admin: Admin,
+  to: number | 'begin' | 'end',
+  options: Options
+): Promise<void> {
+  const { group, topic } = options
+  const lag = async (): Promise<string> => grouped((await admin.groups.lag(group, { topic })).lag.toNumber())
+  const before = await lag()
   const positions = await admin.offsets.reset(group, topic, to)
-  const { lag } = await admin.groups.lag(group, { topic })
+  const after = await lag()
   await show(
     terminal,
     options,
     async () => positions,
-    () => [`the lag was ${grouped(before.lag.toNumber())}, and is ${grouped(lag.toNumber())}`]
+    () => [`the lag was ${before}, and is ${after}`]
   )
-}
-
-/** The move that `--queue` and `--offset` describe. */
-async function singleMove(admin: Admin, { group, topic, queue: only, offset: next }: Options): Promise<OffsetMove> {
-  const mq = new MessageQueue(topic, only!.brokerName, only!.queueId)
-  const [moves, route] = await Promise.all([admin.offsets.previewReset(group, topic, 'end'), admin.topics.route(topic)])
-  const current = moves.find(each => each.queue.key === mq.key)
-  if (current === undefined && !subscribeQueues(topic, route).some(({ key }) => key === mq.key)) {
-    throw new Error(`topic ${topic} has no queue ${mq.brokerName}:${mq.queueId}; topics show lists its queues`)
-  }
-  const wanted = Long.fromNumber(next!)
-  return { queue: mq, from: current?.from ?? wanted, offset: wanted }
 }
 
 async function clone(terminal: Terminal, from: string, to: string, options: Options): Promise<void> {

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { limitsText } from '../../client/group-limits.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import type { Failed, GroupDetails, GroupMember, GroupQueue, MessageRow } from '../types.js'
+import { Blocking } from './blocking.js'
 import { Chart } from './chart.js'
 import { age, count, rate } from './format.js'
 import { total } from './freshness.js'
@@ -10,7 +11,7 @@ import type { Column } from './parts.js'
 import { Facts, Alert, Rest, Table } from './parts.js'
 import { Problems } from './problems.js'
 import { href } from './route.js'
-import { address } from './server.js'
+import { address, isWritable } from './server.js'
 import { useApi } from './use-api.js'
 
 const QUEUE_COLUMNS: readonly Column<GroupQueue>[] = [
@@ -76,6 +77,7 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
               ...(data.state.expired > 0 ? [['Expired unconsumed', total(data.state.expired)] as const] : []),
               ...(data.state.skipped > 0 ? [['Skipped by its filter', count(data.state.skipped)] as const] : []),
               ...(data.limits === undefined ? [] : [['Limits per broker', limitsFact(data.limits)] as const]),
+              ['Retries in back-off', delayedFact(data.delayedRetries)],
               ['Finished/s', rate(data.state.consumeTps)],
               ['Failed/s', rate(data.failedTps)],
               [
@@ -94,10 +96,13 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
             <a class="button" href={href('dead-letters', { group })}>
               Dead letters by reason
             </a>
-            <a class="button" href={href('reset', { group })}>
-              Reset offsets
-            </a>
+            {isWritable && (
+              <a class="button" href={href('reset', { group })}>
+                Reset offsets
+              </a>
+            )}
           </p>
+          <Blocking group={group} page={data.blocking} />
           <h2>Recent failures</h2>
           <Messages rows={data.failures} extra={OUTCOME_COLUMN} empty="No retries or dead letters are stored." />
           <h2>Oldest waiting message</h2>
@@ -144,6 +149,12 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
       )}
     </>
   )
+}
+
+function delayedFact(delayed: GroupDetails['delayedRetries']): JSX.Element | string {
+  if ('error' in delayed) return <span title={delayed.error}>{count(null)}</span>
+  if (delayed.isComplete) return count(delayed.count)
+  return delayed.count > 0 ? `at least ${count(delayed.count)}` : count(null)
 }
 
 function limitsFact(limits: NonNullable<GroupDetails['limits']>): string {

@@ -26,7 +26,7 @@ const COLUMNS: readonly Column<GroupRow>[] = [
     isMinor: true,
     cell: ({ health }) => (health === undefined ? '–' : rate(health.failedTps))
   },
-  { title: 'Skipped', kind: 'number', isMinor: true, cell: ({ state }) => count(state?.skipped || null) },
+  { title: 'Skipped', kind: 'number', isMinor: true, cell: ({ state }) => count(state?.skipped ?? null) },
   {
     title: 'Dead letters',
     kind: 'number',

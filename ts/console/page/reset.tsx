@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { counted } from '../../format.js'
+import { effectNotes, effectText } from '../../admin/groups/reset-effect.js'
 import type { GroupDetails, ResetPlan } from '../types.js'
 import { TIME_ZONE, count } from './format.js'
 import type { Column } from './parts.js'
@@ -15,10 +15,8 @@ const COLUMNS: readonly Column<ResetPlan['queues'][number]>[] = [
   { title: 'Queue', cell: ({ brokerName, queueId }) => `${brokerName}:${queueId}` },
   { title: 'Old offset', kind: 'number', cell: ({ from }) => count(from) },
   { title: 'New offset', kind: 'number', cell: ({ to }) => count(to) },
-  {
-    title: 'Effect',
-    cell: ({ from, to }) => (from === to ? '–' : `${to > from ? 'skip' : 'redeliver'} ${count(Math.abs(to - from))}`)
-  }
+  { title: 'Skipped', kind: 'number', cell: ({ skipped }) => count(skipped) },
+  { title: 'Redelivered', kind: 'number', cell: ({ redelivered }) => count(redelivered) }
 ]
 
 /** Resets the offsets of a group in a topic, after a preview. */
@@ -39,7 +37,8 @@ export function Reset({ group }: { readonly group: string }): JSX.Element {
         Reset offsets of <a href={href('group', { group })}>{group}</a>
       </h1>
       {data?.topics.length === 0 && <p class="quiet">This group has not consumed any topic.</p>}
-      {data !== undefined && data.topics.length > 0 && (
+      {!isWritable && <ReadOnly action="reset offsets" />}
+      {isWritable && data !== undefined && data.topics.length > 0 && (
         <form class="tools" onSubmit={submit} onInput={() => setPreviewed(undefined)}>
           <label>
             Topic
@@ -65,35 +64,27 @@ export function Reset({ group }: { readonly group: string }): JSX.Element {
           <button type="submit">Preview</button>
         </form>
       )}
-      {previewed !== undefined && (
-        <Preview key={JSON.stringify(previewed)} values={previewed} isBroadcasting={data?.state.lag === null} />
-      )}
+      {previewed !== undefined && <Preview key={JSON.stringify(previewed)} values={previewed} />}
     </>
   )
 }
 
-function Preview({
-  values,
-  isBroadcasting
-}: {
-  readonly values: Values
-  readonly isBroadcasting: boolean
-}): JSX.Element {
+function Preview({ values }: { readonly values: Values }): JSX.Element {
   const preview = useApi<ResetPlan>(address('/api/offsets/preview', values))
   const { result, error, isRunning = false, run } = useAction<ResetPlan>()
   const plan = result ?? preview.data
   if (plan === undefined) return <Loading />
-  const effect = plan.isLite
-    ? 'moves the group in all its lite topics, which may skip or redeliver messages'
-    : isBroadcasting
-      ? 'moves every connected member to these offsets'
-      : `skips ${counted(plan.skipped, 'message')} and redelivers ${count(plan.redelivered)}`
+  const effect = effectText(plan)
+  const isBroadcasting = plan.offsets === 'broadcasting'
   return (
     <>
       <p role="status">
         <strong>{result === undefined ? `Preview: this reset ${effect}.` : `Done: the reset ${effect}.`}</strong>
       </p>
-      {!plan.isLite && (
+      {effectNotes(plan).map(note => (
+        <p key={note}>{note}</p>
+      ))}
+      {plan.offsets !== 'lite' && (
         <Table
           // Members of a broadcasting group keep their own offsets, so the old ones are unknown.
           columns={COLUMNS.filter(({ title }) => !isBroadcasting || title === 'Queue' || title === 'New offset')}
@@ -103,8 +94,7 @@ function Preview({
         />
       )}
       <Alert error={error} />
-      {!isWritable && <ReadOnly action="reset offsets" />}
-      {isWritable && result === undefined && (
+      {result === undefined && (
         <p class="tools spaced">
           <button
             type="button"
@@ -114,7 +104,7 @@ function Preview({
           >
             Reset offsets
           </button>
-          <span class="quiet">The numbers change if messages are sent or consumed after the preview.</span>
+          <span class="quiet">The numbers change if messages are sent after the preview.</span>
         </p>
       )}
     </>

@@ -1,9 +1,11 @@
+import type { BlockingReport, GiveUpOutcome } from '../../client/blocking.js'
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
+import { Blockers } from './blockers.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import type { SerialServiceOptions } from './serial-service.js'
 import { SerialService } from './serial-service.js'
@@ -42,10 +44,36 @@ export interface OrderlyServiceOptions extends SerialServiceOptions<ConsumeOrder
  */
 export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> implements Arrivals {
   readonly #options: OrderlyServiceOptions
+  readonly #blockers: Blockers
 
   constructor(options: OrderlyServiceOptions) {
-    super(options)
+    const blockers = new Blockers()
+    super({
+      ...options,
+      async sendToDeadLetters(message, failure, cause) {
+        await options.sendToDeadLetters(message, failure, cause)
+        blockers.becameDead(message)
+      }
+    })
     this.#options = options
+    this.#blockers = blockers
+  }
+
+  blocking(): BlockingReport {
+    return this.#blockers.report()
+  }
+
+  giveUp(offsetMsgId: string): Promise<GiveUpOutcome | undefined> {
+    return this.#blockers.giveUp(offsetMsgId, (serialQueue, message) => {
+      // Only a failure of its own makes a message a dead letter.
+      this.batcher.isolate(message)
+      this.retryNow(serialQueue)
+    })
+  }
+
+  override readmit(): void {
+    this.#blockers.forgetDropped()
+    super.readmit()
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -118,8 +146,18 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     }
   }
 
-  protected retryLimit(): number {
-    return this.#options.maxReconsumeTimes
+  protected override advance(serialQueue: SerialQueue): void {
+    this.#blockers.advanced(serialQueue)
+    super.advance(serialQueue)
+  }
+
+  protected override scheduleAfter(pauseMs: number, serialQueue: SerialQueue): void {
+    this.#blockers.paused(serialQueue)
+    super.scheduleAfter(pauseMs, serialQueue)
+  }
+
+  protected retryLimit(message: MessageExt): number {
+    return this.#blockers.isGivenUp(message) ? 0 : this.#options.maxReconsumeTimes
   }
 
   protected pauseOf(context: ConsumeOrderlyContext, messages: readonly MessageExt[]): number {

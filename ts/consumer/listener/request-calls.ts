@@ -1,4 +1,5 @@
 /** Calls for requests, apart from those for a consumer's other messages. Both come from the same queues. */
+import type { BlockingReport, GiveUpOutcome } from '../../client/blocking.js'
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageList } from '../../message/message-list.js'
@@ -136,5 +137,13 @@ export class EventsAndRequests implements Arrivals {
 
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
     return this.#events.consumeDirectly(message)
+  }
+
+  blocking(): BlockingReport | undefined {
+    return 'blocking' in this.#events ? this.#events.blocking() : undefined
+  }
+
+  async giveUp(offsetMsgId: string): Promise<GiveUpOutcome | undefined> {
+    return 'giveUp' in this.#events ? this.#events.giveUp(offsetMsgId) : undefined
   }
 }

@@ -305,6 +305,13 @@ export abstract class SerialService<Context extends CallContext> extends Listene
     this.work()
   }
 
+  /** Cuts the pause of a serial queue short, if it has one. */
+  protected retryNow(serialQueue: SerialQueue): void {
+    if (serialQueue.pause === undefined || !this.#pausing.delete(serialQueue)) return
+    this.cancel(serialQueue.pause)
+    this.resume(serialQueue)
+  }
+
   protected awaitsRetry(id: string): boolean {
     return this.#serialQueues.get(id)?.pause !== undefined
   }

@@ -1,3 +1,4 @@
+import { BLOCKING_PROPERTY } from '../../client/blocking.js'
 import type { ConsumerInner } from '../../client/client-instance.js'
 import type { ProcessQueueInfo } from '../../client/consumer-info.js'
 import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../../client/consumer-info.js'
@@ -17,7 +18,7 @@ const BYTES_PER_MIB = 1024 * 1024
 /** The handlers for requests from a broker, or from an administrator through it. */
 export function brokerRequests(
   member: GroupMember
-): Pick<ConsumerInner, 'resetOffset' | 'offsetsOf' | 'runningInfo' | 'consumeMessageDirectly'> {
+): Pick<ConsumerInner, 'resetOffset' | 'offsetsOf' | 'runningInfo' | 'consumeMessageDirectly' | 'giveUp'> {
   const { config, offsets, subscriptions, assignment, arrivals, retryTopic } = member
   const startTimestampMs = Date.now()
   return {
@@ -26,7 +27,7 @@ export function brokerRequests(
     },
     offsetsOf: topic => offsets.offsetsOf(topic),
     runningInfo: async () => ({
-      properties: { ...propertiesOf(member), ...slowCallsOf(member) },
+      properties: { ...propertiesOf(member), ...slowCallsOf(member), ...blockingOf(member) },
       consumeType: member.consumeType,
       consumeOrderly: member.orderly,
       threadPoolCoreSize: arrivals.concurrency,
@@ -50,8 +51,14 @@ export function brokerRequests(
       return arrivals.consumeDirectly(
         member.deserializing.withValue(messageWithoutNamespace(message, config.namespace))
       )
-    }
+    },
+    giveUp: async offsetMsgId => arrivals.giveUp?.(offsetMsgId)
   }
+}
+
+function blockingOf({ arrivals }: GroupMember): Record<string, string> {
+  const report = arrivals.blocking?.()
+  return report === undefined ? {} : { [BLOCKING_PROPERTY]: JSON.stringify(report) }
 }
 
 /** `impl/consumer/DefaultMQPushConsumerImpl.java#consumerRunningInfo`, `ProcessQueue.java#fillProcessQueueInfo` */
