@@ -79,7 +79,7 @@ export async function findMessagesByKey(
 ): Promise<MessageExt[]> {
   checkKey(query.key)
   const found = await queryBrokers(instance, topic, query, false, signal)
-  return found.reverse().sort((a, b) => a.storeTimestamp - b.storeTimestamp)
+  return found.toReversed().sort((a, b) => a.storeTimestamp - b.storeTimestamp)
 }
 
 /** @throws InvalidArgumentError for a key with a space */

@@ -137,13 +137,15 @@ const OF_ANY: Calls = {
   'brokers.absent': admin => admin.brokers.absent()
 }
 
-const OF_EVERY_CLIENT = ['groups.members', 'clients.consumer', 'clients.producers']
+const OF_EVERY_CLIENT = new Set(['groups.members', 'clients.consumer', 'clients.producers'])
 const CALLS = { ...OF_ALL, ...OF_WEST, ...OF_ANY }
 
 /** These ask name servers or controllers, or the node, set or message that the caller has named. */
 const OTHERS =
   /^(?:nameServers|replicas|peers)\.|^brokers\.(?:setWritable|retire)$|^messages\.recall$|^cluster\.choose$/
-const LIFE_CYCLE = ['requests', 'state', 'status', 'start', 'shutdown']
+const LIFE_CYCLE = new Set(['requests', 'state', 'status', 'start', 'shutdown'])
+
+const listener = () => Promise.reject(new NonRetryableError('no template'))
 
 function methodsOf(owner: object): string[] {
   return Object.getOwnPropertyNames(Object.getPrototypeOf(owner)).filter(name => name !== 'constructor')
@@ -152,7 +154,7 @@ function methodsOf(owner: object): string[] {
 it('every method has a row', () => {
   const admin = new Admin({ namesrvAddr: '127.0.0.1:1' })
   const methods = [
-    ...methodsOf(admin).filter(name => !LIFE_CYCLE.includes(name)),
+    ...methodsOf(admin).filter(name => !LIFE_CYCLE.has(name)),
     ...Object.entries(admin).flatMap(([part, owner]) => methodsOf(owner).map(name => `${part}.${name}`))
   ]
   const rows = Object.keys(CALLS)
@@ -174,7 +176,6 @@ describe('with one of two masters away', () => {
     const producer = owned.use(await startProducer(masters, { credentials }))
     for (const queue of [EAST, WEST]) await producer.send({ topic: 'Orders', keys: 'order', body: 'paid' }, queue)
     onWest = (await Array.fromAsync(admin.messages.read(WEST)))[0]!
-    const listener = () => Promise.reject(new NonRetryableError('no template'))
     {
       await using _ = await TestConsumer.start(masters, {
         topic: 'Orders',
@@ -228,11 +229,7 @@ describe('with one of two masters away', () => {
   it('so does a call that needs a frozen master', { skip: process.platform === 'win32' }, async () => {
     const unchanged = await stateOfEast()
     // The name server still has its topics, and it may still have clients.
-    const passing = [
-      'topics.route',
-      'topics.list',
-      ...Object.keys(OF_ANY).filter(name => !OF_EVERY_CLIENT.includes(name))
-    ]
+    const passing = ['topics.route', 'topics.list', ...Object.keys(OF_ANY).filter(name => !OF_EVERY_CLIENT.has(name))]
     using _ = masters.freezeWest()
     assert.deepEqual(await wrongOutcomes(passing, 3_000), [])
     assert.deepEqual(await stateOfEast(), unchanged)

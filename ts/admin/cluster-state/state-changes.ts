@@ -221,15 +221,15 @@ export async function anyMaster(requests: AdminRequests, where: BrokerChoice): P
   const { names, masters } = await choose(requests, where)
   if (masters.length === 1 && names.length === 1) return masters[0]!
   const found = await findKeepers(requests, masters, names, where)
-  const following = found.flatMap(({ keeper }) => keeper?.brokerNames ?? [])
+  const following = new Set(found.flatMap(({ keeper }) => keeper?.brokerNames ?? []))
   for (const { master, error } of found) {
     const isSilent = error instanceof TimeoutError || error instanceof ConnectionError
-    if (isSilent && !following.includes(master.brokerName)) throw error
+    if (isSilent && !following.has(master.brokerName)) throw error
   }
   if (masters.length < names.length) {
     const brokers = await requests.cluster(where)
     await requests.mastersAmong(
-      brokers.filter(({ brokerName }) => !following.includes(brokerName)),
+      brokers.filter(({ brokerName }) => !following.has(brokerName)),
       'shared',
       where
     )
