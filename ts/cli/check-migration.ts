@@ -97,10 +97,10 @@ async function ofLogFiles(subject: string, store: StorePaths, settings: string):
   }
 }
 
-async function ofCluster({ brokers, requests }: Admin): Promise<Item[]> {
+async function ofCluster({ requests }: Admin): Promise<Item[]> {
   const { RequestCode } = await import('../remoting/request-code.js')
   const items: Item[] = []
-  for (const { brokerName, brokerAddrs } of await brokers.list()) {
+  for (const { brokerName, brokerAddrs } of await requests.everyBroker({})) {
     for (const address of brokerAddrs.values()) {
       const read = async (code: number): Promise<Buffer> => (await requests.invoke(address, code, {}, {})).body
       // Apache's broker does not escape the values that it lists.

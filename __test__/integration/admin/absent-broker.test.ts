@@ -53,6 +53,29 @@ describe('while a master is absent', () => {
     assert.equal((await succeeds('messages', 'export', '-t', 'Orders', '--broker', 'east')).lines.length, 1)
   })
 
+  it('work on one of the other brokers goes on', async () => {
+    await admin.groups.create('eastern', {}, ON_EAST)
+    await succeeds('offsets', 'reset', '-g', 'eastern', '-t', 'Orders', '--queue', 'east:0', '--offset', '0', '--yes')
+    await succeeds(
+      'messages',
+      'give-up',
+      '-g',
+      'eastern',
+      '-t',
+      'Orders',
+      '--queue',
+      'east:0',
+      '--offset',
+      '0',
+      '--yes'
+    )
+    assert.equal((await admin.groups.lag('eastern', { topic: 'Orders', ...ON_EAST })).lag.toNumber(), 0)
+  })
+
+  it('a message that the others lack is not said to have expired', async () => {
+    await masters.cli('messages', 'status', '-t', 'Orders', '-k', 'unknown').failsWith(/without west/)
+  })
+
   it('a service can apply a declaration that changes nothing, and is warned', async () => {
     const warnings: string[] = []
     assert.deepEqual(await admin.apply(DECLARATION, { onWarning: warning => warnings.push(warning) }), [])
@@ -68,10 +91,18 @@ describe('while a master is absent', () => {
   })
 
   it('a listing shows what the others have, says what it lacks, and exits with 1', async () => {
-    for (const words of [['lag'], ['lag', '-g', 'billing'], ['topics', 'ls'], ['groups', 'ls']]) {
+    for (const words of [
+      ['messages', 'show', '-t', 'Orders', '--queue', 'east:0', '--offset', '0'],
+      ['messages', 'find', '-t', 'Orders', '--json'],
+      ['users', 'ls'],
+      ['lag'],
+      ['lag', '-g', 'billing'],
+      ['topics', 'ls'],
+      ['groups', 'ls']
+    ]) {
       const command = masters.cli(...words)
       assert.equal(await command.exited(), 1, words.join(' '))
-      assert.match(command.stdout, /billing|Orders/, command.stderr)
+      assert.match(command.stdout, /billing|Orders|root/, command.stderr)
       assert.match(command.stderr, /this is incomplete: broker west could not be asked/)
     }
     assert.match((await succeeds('cluster')).stderr, /broker west has been absent/)

@@ -229,7 +229,7 @@ export async function anyMaster(requests: AdminRequests, where: BrokerChoice): P
   if (masters.length < names.length) {
     const brokers = await requests.cluster(where)
     await requests.mastersAmong(
-      brokers.filter(({ brokerName }) => !following.has(brokerName)),
+      brokers.filter(({ brokerName, brokerAddrs }) => brokerAddrs.has(MASTER_ID) || !following.has(brokerName)),
       'shared',
       where
     )

@@ -14,6 +14,7 @@ import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requ
 import { hasResponseCode } from '../requests/requests.js'
 import { readGroupOrAll } from './group-finder.js'
 import { readMembers } from './group-members.js'
+import { inPart } from '../requests/roster.js'
 
 /** `Declaration` in `crates/codec/src/body/group.rs`. Apache's broker ignores it. */
 export interface Declaration {
@@ -46,7 +47,8 @@ export async function declarationFor(
   brokers: readonly BrokerAt[],
   options: AdminCallOptions
 ): Promise<Declaration> {
-  const all = await requests.chosenForListing({ signal: options.signal })
+  // A broker that is absent is one that the caller has left out, or belongs to another cluster.
+  const { result: all } = await inPart(() => requests.chosenForListing({ signal: options.signal }))
   const others = all.filter(other => !brokers.some(({ brokerName }) => brokerName === other.brokerName))
   const declarations = await mapPaced(others, async ({ address }) => {
     const config = (await readGroupOrAll(requests, address, group, options)).get(group)

@@ -7,7 +7,7 @@ import { compareMessageQueues, compareText } from '../../message/message-queue.j
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
+import { inPart } from '../requests/roster.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import { ResponseBody } from '../requests/response-body.js'
 import { isNativeBroker } from '../servers/runtime-info.js'
@@ -162,6 +162,17 @@ export class OffsetAdmin {
     to: Date | number | 'begin' | 'end' | QueuePosition,
     options: AdminCallOptions = {}
   ): Promise<ResetEffect> {
+    const read = (): Promise<ResetEffect> => this.#effect(group, topic, to, options)
+    // One queue needs only its own broker.
+    return isPosition(to) ? (await inPart(read)).result : read()
+  }
+
+  async #effect(
+    group: string,
+    topic: string,
+    to: Date | number | 'begin' | 'end' | QueuePosition,
+    options: AdminCallOptions
+  ): Promise<ResetEffect> {
     const lag = await this.#groups.lag(group, { ...options, topic })
     if (lag.queues.some(({ lite }) => lite)) {
       if (isPosition(to)) throw noOffsetsInQueues(group, topic)
@@ -272,8 +283,8 @@ export class OffsetAdmin {
   }
 
   async #target(topic: string, { queue, offset }: QueuePosition, options: AdminCallOptions): Promise<Target> {
-    const { key, brokerName, queueId } = checkQueue(queue)
-    if (!subscribeQueues(topic, await this.#requests.route(topic, options)).some(each => each.key === key))
+    const { brokerName, queueId } = checkQueue(queue)
+    if (queue.topic !== topic || !(await this.#requests.hasQueue(queue, options)))
       throw new InvalidArgumentError(
         `topic ${topic} has no queue ${brokerName}:${queueId}; topics show lists its queues`
       )

@@ -15,6 +15,7 @@ import type { OffsetAdmin } from '../groups/offsets.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
 import { ResponseBody } from '../requests/response-body.js'
+import { inPart } from '../requests/roster.js'
 import { readDelivery } from '../status/delivery.js'
 
 /** The delay level that means "do not retry". */
@@ -39,7 +40,7 @@ export class GivingUp {
 
   async run(offsets: OffsetAdmin): Promise<GiveUpOutcome> {
     const address = await this.#requests.masterAddress(this.#queue, this.#options)
-    const brokers = await this.#requests.mastersOf(this.#queue.topic, this.#options)
+    const brokers = await this.#requests.brokersOf(this.#queue.topic, this.#options)
     const members = await readMembers(this.#requests, brokers, this.#group, this.#options)
     if (members !== undefined && members.consumeType !== 'CONSUME_POP') return this.#byMembers(address, members)
     const { stage } = await readDelivery(
@@ -114,7 +115,7 @@ export class GivingUp {
   /** An offset passes all earlier messages, so only the group's next one can go without them. */
   async #whileStopped(address: string, offsets: OffsetAdmin): Promise<void> {
     const [queue, group, message] = [this.#queue, this.#group, this.#message]
-    const moves = await offsets.previewReset(group, queue.topic, 'end', this.#options)
+    const { result: moves } = await inPart(() => offsets.previewReset(group, queue.topic, 'end', this.#options))
     const next = moves.find(move => move.queue.key === queue.key)?.from
     if (next?.eq(message.queueOffset) !== true) {
       const remedy = 'start its consumers, or give that one up first'

@@ -18,7 +18,7 @@ import { type Operation, RequestCode, ResponseCode } from '../../remoting/reques
 import type { ExtField, RemotingCommand } from '../../remoting/types.js'
 import { parseBody } from '../../route/fast-json.js'
 import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js'
-import { MASTER_ID, PermName, byBrokerName } from '../../route/topic-route-data.js'
+import { MASTER_ID, PermName, byBrokerName, subscribeQueues } from '../../route/topic-route-data.js'
 import { retryTopicOf } from '../../message/topics.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { capabilitiesOf } from '../../remoting/capabilities.js'
@@ -466,6 +466,14 @@ export class AdminRequests {
   /** The masters of a topic: for changes and offsets. @throws RouteError when the topic is unknown, or a master is down */
   async mastersOf(topic: string, options: AdminCallOptions, reach: Reach = 'each'): Promise<BrokerAt[]> {
     return this.mastersAmong((await this.#placeExisting(topic, options)).brokers, reach, options)
+  }
+
+  /** Whether a queue can be read. @throws RouteError if its topic does not exist, or its own broker is absent */
+  async hasQueue({ topic, brokerName, key }: MessageQueue, options: AdminCallOptions): Promise<boolean> {
+    const { route, brokers } = await this.#placeExisting(topic, options)
+    const absent = brokers.filter(broker => !isRegistered(broker) && (!route || broker.brokerName === brokerName))
+    if (absent.length > 0) throw errorFor(absent)
+    return subscribeQueues(topic, route!).some(queue => queue.key === key)
   }
 
   /** The address of a queue's master. It is not cached: after a failover the old address is a slave's. @throws RouteError */

@@ -1,8 +1,9 @@
 /** Which brokers an answer has to cover, and what happens if one of them is missing. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { RETIRED_AFTER_MS } from '../../client/absent-masters.js'
-import { ClientErrorCode, RouteError } from '../../errors.js'
+import { ClientErrorCode, RocketMQError, RouteError } from '../../errors.js'
 import { asArgument } from '../../format.js'
+import { isError } from '../../realm.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { byBrokerName, parseClusterInfo } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
@@ -97,8 +98,8 @@ export function isRegistered({ brokerAddrs }: BrokerData): boolean {
 const leftOut = new AsyncLocalStorage<Set<string>>()
 
 /**
- * Runs reads that leave out the brokers that they cannot ask, as long as they can ask one. The caller has to mark the
- * result as partial.
+ * Runs calls that leave out the brokers that they cannot ask, as long as they can ask one. The caller has to mark the
+ * result as partial, unless it depends only on a broker that is there. An error is marked already.
  *
  * @returns also the sorted names of the brokers that were left out
  */
@@ -108,9 +109,13 @@ export async function inPart<T>(read: () => Promise<T>): Promise<{ result: T; ab
     const result = await leftOut.run(names, read)
     return { result, absent: [...names].sort() }
   } catch (error) {
-    if (names.size === 0 || !(error instanceof RouteError && error.reason === 'notFound')) throw error
-    const others = [...names].sort().join(', ')
-    throw new RouteError(`${error.message}, unless it is on ${others}, which could not be asked`, { cause: error })
+    if (names.size === 0 || !isError(error) || error instanceof AbsentBrokerError) throw error
+    const text = `${error.message} (without ${[...names].sort().join(', ')}, which could not be asked)`
+    // What is missing may be there.
+    if (error instanceof RouteError && error.reason === 'notFound') throw new RouteError(text, { cause: error })
+    // The message of other errors, such as a DOMException, may be read-only.
+    if (error.constructor === Error || error instanceof RocketMQError) error.message = text
+    throw error
   }
 }
 

@@ -14,6 +14,7 @@ import {
   onBrokers,
   show,
   withAdmin,
+  withRunningBrokers,
   yesOption
 } from './command.js'
 import { whereOf } from './topics.js'
@@ -87,7 +88,7 @@ async function rulesOf(admin: Admin, user: string | undefined, options: Options)
 }
 
 async function list(terminal: Terminal, user: string | undefined, options: Options): Promise<void> {
-  await withAdmin(terminal, options, async admin => {
+  await withRunningBrokers(terminal, options, async admin => {
     const rules = await rulesOf(admin, user, options)
     await show(terminal, options, async () => rules, policyLines)
     // It only explains an empty list, and needs a further permission.

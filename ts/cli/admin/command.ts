@@ -116,6 +116,23 @@ export async function withAdmin<T>(
   return await work(admin)
 }
 
+/** As {@link withAdmin}. While a broker is absent it works with the others, says so, and sets the exit code to 1. */
+export async function withRunningBrokers<T>(
+  terminal: Terminal,
+  flags: ConnectionFlags,
+  work: (admin: Admin) => Promise<T>
+): Promise<T> {
+  const { inPart } = await import('../../admin/requests/roster.js')
+  const { result, absent } = await withAdmin(terminal, flags, admin => inPart(() => work(admin)))
+  absent.map(incompleteText).forEach(terminal.printError)
+  if (absent.length > 0) terminal.exitCode = 1
+  return result
+}
+
+function incompleteText(brokerName: string): string {
+  return `this is incomplete: broker ${brokerName} could not be asked; "doctor" says why`
+}
+
 /** Brokers treat a misspelt group like an idle one. @throws RouteError if the group does not exist */
 export async function checkKnown(admin: Admin, group: string): Promise<void> {
   await admin.groups.lag(group)
@@ -154,7 +171,7 @@ export async function show<T>(
   const render = async (): Promise<string[]> => {
     missing = []
     const { result: given, absent } = await inPart(() => load(line => missing.push(line)))
-    missing.push(...absent.map(name => `this is incomplete: broker ${name} could not be asked; "doctor" says why`))
+    missing.push(...absent.map(incompleteText))
     if (absent.length > 0 && watch === undefined) terminal.exitCode = 1
     return json ? [toJson(given)] : format(given, terminal.width)
   }

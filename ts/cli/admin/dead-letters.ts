@@ -24,6 +24,7 @@ import {
   show,
   watchOption,
   withAdmin,
+  withRunningBrokers,
   yesOption
 } from './command.js'
 import { list as listMessages } from './messages.js'
@@ -151,9 +152,8 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
   const { group, reason, key } = options
   if (group === undefined && reason !== undefined) throw new Error('--reason needs --group')
   if (group === undefined && key !== undefined) throw new Error('--key needs --group')
-  await withAdmin(terminal, options, admin =>
-    group === undefined ? listGroups(terminal, admin, options) : listLetters(terminal, admin, group, options)
-  )
+  if (group === undefined) await withAdmin(terminal, options, admin => listGroups(terminal, admin, options))
+  else await withRunningBrokers(terminal, options, admin => listLetters(terminal, admin, group, options))
 }
 
 async function listGroups(terminal: Terminal, admin: Admin, options: Options): Promise<void> {

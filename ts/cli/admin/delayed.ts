@@ -10,7 +10,7 @@ import { addHelpCommand } from '../help.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { addDefaultCommand, adminCommand, clock, confirm, show, withAdmin, yesOption } from './command.js'
+import { addDefaultCommand, adminCommand, clock, confirm, show, withRunningBrokers, yesOption } from './command.js'
 
 interface ListOptions extends AdminCommandOptions {
   readonly topic?: string
@@ -81,7 +81,7 @@ async function read(admin: Admin, selection: DelayedSelection, max: number): Pro
 }
 
 async function list(terminal: Terminal, { topic, key, max, ...options }: ListOptions): Promise<void> {
-  const { messages, isPartial } = await withAdmin(terminal, options, admin => read(admin, { topic, key }, max))
+  const { messages, isPartial } = await withRunningBrokers(terminal, options, admin => read(admin, { topic, key }, max))
   const shown = messages.slice(0, max)
   for (const line of options.json ? shown.map(jsonLine) : tableLines(shown, terminal.width)) terminal.print(line)
   if (messages.length > max)
@@ -107,7 +107,7 @@ function tableLines(messages: readonly DelayedMessage[], width: number): string[
 
 async function cancel(terminal: Terminal, id: string, options: CancelOptions): Promise<void> {
   const { topic } = options
-  await withAdmin(terminal, options, async admin => {
+  await withRunningBrokers(terminal, options, async admin => {
     const { messages } = await read(admin, { topic, key: id }, MAX_PAGE)
     // A send that was retried may be stored on several brokers.
     const copies = messages.filter(({ message }) => message.msgId === id)

@@ -16,7 +16,7 @@ import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
 import { blockingCommand, giveUpCommand } from './blocking.js'
 import type { AdminCommandOptions, ReportGap } from './command.js'
-import { adminCommand, clock, show, toJson, watchOption, withAdmin } from './command.js'
+import { adminCommand, clock, show, toJson, watchOption, withAdmin, withRunningBrokers } from './command.js'
 import { exportCommand } from './export.js'
 import { importCommand } from './import.js'
 import type { MessageFlags } from './named-message.js'
@@ -73,7 +73,7 @@ function withTopic(command: Command): Command {
 
 async function find(terminal: Terminal, options: Options): Promise<void> {
   const { topic, key, max, begin } = options
-  await withAdmin(terminal, options, async admin => {
+  await withRunningBrokers(terminal, options, async admin => {
     if (key !== undefined) return findWithKey(terminal, admin, key, options)
     const found = await Promise.all(
       (await offsetRanges(admin, topic, options)).map(async ({ queue, from, to }) => {
@@ -138,7 +138,7 @@ export function list(
 }
 
 async function describe(terminal: Terminal, id: string | undefined, options: Options): Promise<void> {
-  await withAdmin(terminal, options, async admin => {
+  await withRunningBrokers(terminal, options, async admin => {
     const message = await namedMessage(admin, id, options)
     const track = await admin.messages.track(message)
     if (options.json) return terminal.print(toJson({ ...jsonOf(message), offsetMsgId: message.offsetMsgId, track }))

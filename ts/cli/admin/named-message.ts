@@ -4,7 +4,6 @@ import type { Admin } from '../../admin/admin.js'
 import type { QueuePosition } from '../../admin/groups/reset-preview.js'
 import { statusText } from '../../admin/status/types.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
 import type { PositionFlags } from './position.js'
 import { offsetOption, positionOf, queueOption } from './position.js'
 
@@ -43,7 +42,7 @@ async function messageById(admin: Admin, topic: string, id: string): Promise<Mes
 async function messageAt(admin: Admin, { queue, offset }: QueuePosition): Promise<MessageExt> {
   const { topic } = queue
   const name = `${queue.brokerName}:${queue.queueId}`
-  if (!subscribeQueues(topic, await admin.topics.route(topic)).some(({ key }) => key === queue.key))
+  if (!(await admin.requests.hasQueue(queue, {})))
     throw new Error(`topic ${topic} has no queue ${name}; topics show lists its queues`)
   for await (const message of admin.messages.readRange(queue, offset, offset.add(1))) return message
   const [min, max] = await Promise.all([admin.offsets.min(queue), admin.offsets.max(queue)])
