@@ -34,7 +34,7 @@ export async function listLiteMessages(
     const end = Math.max(stats.minOffset, Math.min(cursor?.get(stats.brokerName) ?? Infinity, stats.maxOffset))
     const range = { ...stats, minOffset: Math.max(stats.minOffset, end - room), maxOffset: end }
     const messages = await Array.fromAsync(admin.liteTopics.readRange(topic, range, options))
-    rows.push(...messages.reverse().map(message => rowOf(message)))
+    rows.push(...messages.toReversed().map(message => rowOf(message)))
     ends.push([stats.brokerName, range.minOffset])
     room -= end - range.minOffset
     hasMore ||= range.minOffset > stats.minOffset

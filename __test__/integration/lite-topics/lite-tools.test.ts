@@ -92,10 +92,10 @@ describe('the tools for lite topics', () => {
     assert.equal(await names({ prefix: 'b' }), 'b1,b2,b3')
     assert.equal(await names({ byLag: true, max: 3, group: 'Listed' }), 'b3,a2,b1')
     const byLag: string[] = []
-    for (let after: string | undefined; byLag.length === 0 || after !== undefined;) {
-      const page = await admin.liteTopics.list('Listed', { byLag: true, max: 2, after })
+    for (let next: string | undefined; byLag.length === 0 || next !== undefined;) {
+      const page = await admin.liteTopics.list('Listed', { byLag: true, max: 2, after: next })
       byLag.push(...page.liteTopics.map(({ name }) => name))
-      after = page.next
+      next = page.next
     }
     assert.equal(byLag.join(), 'b3,a2,b1,a3,a1,b2,c')
     assert.match(await run('lite ls -t Listed --by-lag --max 1 --after 5:b3'), /^a2 +4 /m)

@@ -9,6 +9,18 @@ import { until } from '../until.js'
 const HOUR = 3_600_000
 
 export function describeDelayedCommands(where: string, nameServer: () => string): void {
+  const wordsOf = (line: string): string[] => ['delayed', ...line.split(' '), '-n', nameServer()]
+  const run = (line: string) => succeeds(wordsOf(line))
+  const keysOf = async (flags: string): Promise<string[]> => {
+    const lines = (await run(`ls --json ${flags}`)).stdout.split('\n').filter(line => line !== '')
+    return lines.map(line => (JSON.parse(line) as { properties: { KEYS: string } }).properties.KEYS).sort()
+  }
+  const failureOf = async (line: string): Promise<string> => {
+    await using command = cli(...wordsOf(line))
+    assert.equal(await command.exited(), 1, command.stdout)
+    return command.stderr.replaceAll(/\s+/g, ' ')
+  }
+
   describe(`the command delayed ${where}`, () => {
     let admin: Admin
     let producer: Producer
@@ -20,18 +32,6 @@ export function describeDelayedCommands(where: string, nameServer: () => string)
       for (const topic of ['Remind', 'Reminders', 'Soon']) await admin.topics.create(topic)
     })
     after(() => Promise.all([admin.shutdown(), producer.shutdown()]))
-
-    const wordsOf = (line: string): string[] => ['delayed', ...line.split(' '), '-n', nameServer()]
-    const run = (line: string) => succeeds(wordsOf(line))
-    const keysOf = async (flags: string): Promise<string[]> => {
-      const lines = (await run(`ls --json ${flags}`)).stdout.split('\n').filter(line => line !== '')
-      return lines.map(line => (JSON.parse(line) as { properties: { KEYS: string } }).properties.KEYS).sort()
-    }
-    const failureOf = async (line: string): Promise<string> => {
-      await using command = cli(...wordsOf(line))
-      assert.equal(await command.exited(), 1, command.stdout)
-      return command.stderr.replaceAll(/\s+/g, ' ')
-    }
 
     it('lists the timers and levels of a topic to their end, finds one by its key, and cancels it', async () => {
       const [timers, levels] = [numbered('timer', 120), numbered('level', 30)]

@@ -101,10 +101,10 @@ async function findWithKey(terminal: Terminal, admin: Admin, key: string, option
     }
   } catch (error) {
     // Apache's broker may fail to page further. What it has returned is still of use.
-    if (found.length > 0) list(terminal, options, found.reverse())
+    if (found.length > 0) list(terminal, options, found.toReversed())
     throw error
   }
-  list(terminal, options, found.reverse())
+  list(terminal, options, found.toReversed())
   if (isCut) terminal.printError(cutText(max))
 }
 
