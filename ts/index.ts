@@ -342,7 +342,7 @@ export type {
   StoredQueue,
   TruncateResult
 } from './store/types.js'
-export type { FindByKeyOptions, KeyLookupOptions } from './admin/messages/by-key.js'
+export type { FindByKeyOptions, KeyLookupOptions, KeyMatches } from './admin/messages/by-key.js'
 export type { NextTimers, NextTimersOptions, WaitingTimer } from './admin/messages/timers.js'
 
 // The signatures above are built from these types. A program that emits declarations has to be able to name them,

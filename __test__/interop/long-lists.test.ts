@@ -38,22 +38,23 @@ describe("long lists on Apache's broker", () => {
       const storedAt = await send('Keyed', bodies.slice(first, first + 50))
       await until('the index is in its next second', () => Date.now() > storedAt + 1_000)
     }
-    const found = await admin.messages.findByKey('Keyed', 'k')
+    const found = await admin.messages.findByKey('Keyed', 'k', { max: 1_000 })
     assert.deepEqual(
       found.map(({ body }) => String(body)),
       bodies
     )
     const [begin, end] = [found[50]!.storeTimestamp, found[99]!.storeTimestamp]
-    assert.equal((await admin.messages.findByKey('Keyed', 'k', { begin, end })).length, 50)
+    assert.equal((await admin.messages.findByKey('Keyed', 'k', { begin, end, max: 100 })).length, 50)
     assert.equal((await admin.messages.status('Keyed', { key: 'k' })).length, 150)
   })
 
   it('fail where one second has more messages with a key than a response', async () => {
     await send('Dense', numbered('m', 200))
     const failure = { name: 'NotSupportedError', message: /topic Dense has 64 or more .* read the topic by time/ }
-    await assert.rejects(admin.messages.findByKey('Dense', 'k'), failure)
+    await assert.rejects(admin.messages.findByKey('Dense', 'k', { max: 100 }), failure)
     await assert.rejects(admin.messages.status('Dense', { key: 'k' }), failure)
-    assert.equal((await admin.messages.findByKey('Dense', 'k', { max: 64 })).length, 64)
+    const { length, hasMore } = await admin.messages.findByKey('Dense', 'k', { max: 64 })
+    assert.deepEqual([length, hasMore], [64, true])
   })
 
   describeDelayedCommands("on Apache's broker", () => nameServer.address)

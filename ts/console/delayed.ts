@@ -175,14 +175,21 @@ async function readLevels(
   })
   const waiting = levels.filter(({ next, end }) => next < end)
   const { key, cursor } = request
-  const keyed =
-    key === undefined || waiting.length === 0 ? undefined : await admin.messages.findByKey(SCHEDULE_TOPIC, key, options)
+  const keyed: MessageExt[] = []
+  if (key !== undefined && waiting.length > 0) {
+    const isWaiting = ({ queueId, queueOffset }: MessageExt): boolean =>
+      waiting.some(({ queue, next }) => queue.queueId === queueId && queueOffset.gte(next))
+    for await (const message of admin.messages.readByKey(SCHEDULE_TOPIC, key, options)) {
+      if (message.brokerName === brokerName && isWaiting(message)) keyed.push(message)
+    }
+  }
   const sources = waiting.map(({ queue, delay, next, end }) => {
     const name = `${brokerName}:${queue.queueId}`
     const from = Math.max(next, cursor?.get(name) ?? 0)
-    const isAhead = (each: MessageExt): boolean =>
-      each.brokerName === brokerName && each.queueId === queue.queueId && each.queueOffset.gte(from)
-    const stored = keyed?.filter(isAhead) ?? admin.messages.readRange(queue, from, end, options)
+    const stored =
+      key === undefined
+        ? admin.messages.readRange(queue, from, end, options)
+        : keyed.filter(({ queueId, queueOffset }) => queueId === queue.queueId && queueOffset.gte(from)).toReversed()
     const waitMs = parseInt(delay) * (UNIT_MS[delay.at(-1) ?? ''] ?? 0)
     return scanLevel(name, stored, waitMs, request)
   })

@@ -39,7 +39,8 @@ describe('a lookup by key', () => {
   it('pages through the messages of one millisecond, up to its max', async () => {
     const bodies = numbered('m', 200)
     await send('Dense', bodies)
-    const found = await admin.messages.findByKey('Dense', 'k')
+    const found = await admin.messages.findByKey('Dense', 'k', { max: 200 })
+    assert.equal(found.hasMore, undefined)
     assert.equal(new Set(found.map(({ storeTimestamp }) => storeTimestamp)).size, 1)
     assert.deepEqual(bodiesOf(found), bodies)
     assert.deepEqual(bodiesOf(await admin.messages.findByKey('Dense', 'k', { max: 70 })), bodies.slice(-70))
@@ -54,10 +55,11 @@ describe('a lookup by key', () => {
     await assert.rejects(admin.messages.findByKey('Dense', 'k', { max: 0 }), /max must be a whole number/)
   })
 
-  it('fails without a max where that would cut it, and readByKey() has all', async () => {
+  it('says that its default limit has cut it, or fails, and readByKey() has all', async () => {
     const bodies = numbered('m', 1_001)
     await send('Many', bodies)
-    await assert.rejects(admin.messages.findByKey('Many', 'k'), /more than 1,000 messages with the key .*set max/)
+    const cut = await admin.messages.findByKey('Many', 'k')
+    assert.deepEqual([bodiesOf(cut), cut.hasMore], [bodies.slice(-32), true])
     await assert.rejects(admin.messages.status('Many', { key: 'k' }), /more than 1,000 messages with the key .*set max/)
     assert.deepEqual(bodiesOf(await Array.fromAsync(admin.messages.readByKey('Many', 'k'))), bodies.toReversed())
   })

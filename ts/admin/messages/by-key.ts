@@ -1,10 +1,9 @@
 /** Finds the messages of a topic in the key indexes of its brokers. */
 import type { KeyPage, KeyQuery } from '../../client/key-matches.js'
-import { firstOf, keyMatches } from '../../client/key-matches.js'
+import { keyMatches } from '../../client/key-matches.js'
 import { toTimestamp } from '../../client/queue-queries.js'
 import { checkKey, messagesIn } from '../../client/stored-messages.js'
-import { InvalidArgumentError, quoted } from '../../errors.js'
-import { grouped } from '../../format.js'
+import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { compareText } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
@@ -21,15 +20,20 @@ export interface KeyLookupOptions extends AdminCallOptions {
 
 /** The options of `messages.findByKey()`. */
 export interface FindByKeyOptions extends KeyLookupOptions {
-  /** Returns only the newest this many of each broker. @default all, or an error if a broker has more than 1,000 */
+  /** Returns only the newest this many of each broker. @default 32 */
   readonly max?: number | undefined
+}
+
+/** The result of `messages.findByKey()`, oldest first. */
+export type KeyMatches = MessageExt[] & {
+  /** Set if `max` has left older messages out. Apache's broker may have none, if its page is full. */
+  readonly hasMore?: true
 }
 
 /** What a message is sorted by among those of all brokers. */
 export type StoredAt = Pick<MessageExt, 'storeTimestamp' | 'brokerName' | 'commitLogOffset'>
 
-/** A lookup without `max` keeps at most this many messages of a broker in memory. */
-export const MAX_WITHOUT_LIMIT = 1_000
+const DEFAULT_MAX = 32
 /** The most records that brokers return for one id by default. */
 const MAX_WITH_ID = 64
 
@@ -38,17 +42,31 @@ export async function findByKey(
   topic: string,
   key: string,
   options: FindByKeyOptions
-): Promise<MessageExt[]> {
-  const max = checkedMax(options.max)
-  const query = queryOf(key, max ?? MAX_WITHOUT_LIMIT + 1, options)
-  const parts = await Promise.all(
-    (await requests.mastersOf(topic, options)).map(async broker => {
-      const found = await firstOf(withKey(requests, broker, topic, query, options), query.maxNum)
-      if (max !== undefined || found.length <= MAX_WITHOUT_LIMIT) return found
-      throw tooMany(`topic ${topic} on broker ${broker.brokerName}`, key, 'use readByKey() for all')
-    })
-  )
-  return parts.flat().sort(compareStored)
+): Promise<KeyMatches> {
+  const max = checkedMax(options.max) ?? DEFAULT_MAX
+  const query = queryOf(key, max + 1, options)
+  const brokers = await requests.mastersOf(topic, options)
+  const parts = await Promise.all(brokers.map(each => newest(withKey(requests, each, topic, query, options), max)))
+  const found = parts.flatMap(({ messages }) => messages).sort(compareStored)
+  return parts.some(({ hasMore }) => hasMore) ? Object.assign(found, { hasMore: true as const }) : found
+}
+
+async function newest(
+  matches: AsyncIterable<MessageExt>,
+  max: number
+): Promise<{ messages: MessageExt[]; hasMore: boolean }> {
+  const messages: MessageExt[] = []
+  try {
+    for await (const message of matches) {
+      if (messages.length === max) return { messages, hasMore: true }
+      messages.push(message)
+    }
+  } catch (error) {
+    // A broker that cannot page further has still returned all that was asked for.
+    if (error instanceof NotSupportedError && messages.length === max) return { messages, hasMore: true }
+    throw error
+  }
+  return { messages, hasMore: false }
 }
 
 export async function* readByKey(
@@ -62,13 +80,13 @@ export async function* readByKey(
   const sources = brokers.map(broker => withKey(requests, broker, topic, query, options))
   const heads = await Promise.all(sources.map(async source => (await source.next()).value ?? undefined))
   for (;;) {
-    const newest = heads
+    const latest = heads
       .filter(head => head !== undefined)
       .sort(compareStored)
       .at(-1)
-    if (newest === undefined) return
-    yield newest
-    const at = heads.indexOf(newest)
+    if (latest === undefined) return
+    yield latest
+    const at = heads.indexOf(latest)
     heads[at] = (await sources[at]!.next()).value ?? undefined
   }
 }
@@ -120,13 +138,6 @@ export async function withId(
 export function checkedMax(max: number | undefined): number | undefined {
   if (max === undefined || max === Infinity || (Number.isInteger(max) && max > 0)) return max
   throw new InvalidArgumentError(`max must be a whole number, 1 or more, not ${quoted(max)}`)
-}
-
-/** The error of a lookup without `max` that would be cut. */
-export function tooMany(where: string, key: string, remedy: string): InvalidArgumentError {
-  return new InvalidArgumentError(
-    `${where} has more than ${grouped(MAX_WITHOUT_LIMIT)} messages with the key ${quoted(key)}: set max to get the newest, or ${remedy}`
-  )
 }
 
 async function ask(

@@ -26,7 +26,7 @@ import { countReasons } from '../dead-letters/failure-reasons.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
 import { queueOf, readQueue } from '../requests/read-queue.js'
-import type { FindByKeyOptions, KeyLookupOptions } from './by-key.js'
+import type { FindByKeyOptions, KeyLookupOptions, KeyMatches } from './by-key.js'
 import { checkedMax, findByKey, readByKey } from './by-key.js'
 import { GivingUp } from './give-up.js'
 import { republish, sendCopy, sendMessage } from './redelivery.js'
@@ -98,9 +98,10 @@ export class MessageAdmin {
   }
 
   /**
-   * Finds the messages that have this key among their `keys`, oldest first.
+   * Finds the newest messages that have this key among their `keys`, and returns them oldest first. If `max` has cut
+   * the list, it has `hasMore`.
    *
-   * @throws InvalidArgumentError without `max`, if a broker has more than 1,000
+   * @throws InvalidArgumentError if the key has a space, or an option is invalid
    * @throws NotSupportedError if Apache's broker has stored 64 or more of them within a second, and `max` reaches past those
    * @throws BrokerError while a broker's key index is too far behind its log, as during a rebuild; RouteError if the
    *   topic does not exist or a master is down
@@ -109,7 +110,7 @@ export class MessageAdmin {
     topic: NameOr<Topic>,
     key: string,
     options: FindByKeyOptions = {}
-  ): Promise<MessageExt[]> {
+  ): Promise<KeyMatches> {
     checkTopic(nameOf(topic))
     return findByKey(this.#requests, nameOf(topic), key, options)
   }

@@ -1,9 +1,9 @@
 import { InvalidArgumentError, NotSupportedError, hasCause, quoted, toError } from '../../errors.js'
+import { grouped } from '../../format.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import { deadLetterTopicOf, popRetryTopics, retryTopicOf } from '../../message/topics.js'
 import type { FindByKeyOptions } from '../messages/by-key.js'
-import { MAX_WITHOUT_LIMIT, tooMany } from '../messages/by-key.js'
 import { REPLAY_OF, letterName } from '../messages/message-content.js'
 import { queueOf } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
@@ -43,6 +43,8 @@ export interface StatusSources {
 const REPLAY_SEARCH_MESSAGES = 10_000
 /** A replay is first looked for among this many of the newest with its key, which any broker returns at once. */
 const REPLAYS_BY_KEY = 64
+/** A lookup by key without `max` fails beyond this many messages, because its result cannot say that it is cut. */
+const MAX_WITHOUT_LIMIT = 1_000
 /** Each message takes several requests for each group, and a broker refuses more than its lanes can hold. */
 const MESSAGES_AT_ONCE = 32
 
@@ -92,8 +94,11 @@ export class StatusQuery {
     const stored = await this.#sources.findByKey(this.#topic, key, { ...this.#options, max })
     const copies = await Promise.all(groups.map(group => this.#copiesIn(group, key, max)))
     const found = this.#byId([...stored, ...[...delayed, ...copies.flat()].map(copy => copy.message)])
-    if (this.#max === undefined && found.size > MAX_WITHOUT_LIMIT)
-      throw tooMany(`topic ${this.#topic}`, key, 'look up each message of readByKey()')
+    if (this.#max === undefined && found.size > MAX_WITHOUT_LIMIT) {
+      throw new InvalidArgumentError(
+        `topic ${this.#topic} has more than ${grouped(MAX_WITHOUT_LIMIT)} messages with the key ${quoted(key)}: set max to get the newest, or look up each message of readByKey()`
+      )
+    }
     return new Map([...found].slice(-max))
   }
 
