@@ -8,6 +8,7 @@ import { RequestCode } from '../../../ts/remoting/request-code.js'
 import '../../support/background-errors.js'
 import { startAdmin, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
 import { type PlainMasters, startPlainMasters } from '../../support/servers/plain-masters.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 
@@ -105,7 +106,9 @@ describe('while a master is absent', () => {
       assert.match(command.stdout, /billing|Orders|root/, command.stderr)
       assert.match(command.stderr, /this is incomplete: broker west could not be asked/)
     }
-    assert.match((await succeeds('cluster')).stderr, /broker west has been absent/)
+    const brokers = masters.cli('cluster')
+    assert.equal(await brokers.exited(), 1)
+    assert.match(brokers.stderr, /broker west has been absent/)
   })
 
   it('doctor reports it as a fault, and marks what it says of a group', async () => {
@@ -179,6 +182,19 @@ describe('a change that was done in part', () => {
     await admin.topics.delete('Forgotten')
     await assert.rejects(admin.topics.config('Forgotten', 'west'), { responseCode: ResponseCode.TOPIC_NOT_EXIST })
     await assert.rejects(admin.topics.delete('Forgotten'), { reason: 'notFound' })
+  })
+
+  it('a deletion ends although a name server is down, and reports that', async () => {
+    await admin.topics.create('Passing')
+    const down = `127.0.0.1:${await freePort()}`
+    const reported: string[] = []
+    await using withBoth = await startAdmin(
+      { nameServerAddress: `${masters.nameServerAddress};${down}` },
+      { credentials, onError: error => reported.push(error.message) }
+    )
+    await withBoth.topics.delete('Passing')
+    assert.match(reported.join(), new RegExp(`deletion of topic Passing has not reached name server ${down}`))
+    await assert.rejects(admin.topics.route('Passing'), { reason: 'notFound' })
   })
 
   it('the dead letters of a group that is gone already are deleted', async () => {

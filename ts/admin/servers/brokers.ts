@@ -12,6 +12,7 @@ import { changeSettings, parseProperties } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
 import type { AbsentBroker } from '../requests/roster.js'
+import { tellRunningNameServers } from '../topics/unreached-name-servers.js'
 
 /** Changes settings of all replicas of a broker. */
 type UpdateReplicas = (
@@ -122,7 +123,7 @@ export class BrokerAdmin {
         // A name server that does not know the request remembers no broker either.
         async () => undefined
       )
-    await Promise.all(this.#requests.nameServers.map(tell))
+    await tellRunningNameServers(this.#requests, `the retirement of broker ${brokerName}`, tell)
     this.#requests.forgetBroker(brokerName)
   }
 

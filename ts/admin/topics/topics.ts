@@ -10,7 +10,7 @@ import { MASTER_ID } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { NameServerAdmin } from '../servers/name-servers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from '../requests/requests.js'
-import { isChosen, noSuchTopic, unlessRefused } from '../requests/requests.js'
+import { isChosen, noSuchTopic, orIfUnsupported, unlessRefused } from '../requests/requests.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
 import { findConfig, readConfig, readConfigs } from './broker-topics.js'
 import { type QueueChangeOptions, checkKeysMayMove, readGroupsOf } from './key-order.js'
@@ -20,7 +20,7 @@ import { putStaticTopic } from './static-topic.js'
 import { copyableAttributes, withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
 import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, isAsWanted, wantedConfig } from './topic-settings.js'
-import { reportUnreached } from './unreached-name-servers.js'
+import { reportUnreached, tellRunningNameServers } from './unreached-name-servers.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../../message/topics.js'
 
 /** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
@@ -271,20 +271,18 @@ export class TopicAdmin {
         requests.invokeMaster(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
       )
     )
-    if (route === undefined && configs.every(config => config === undefined)) throw noSuchTopic(topic)
-    for (const clusterName of clusters)
-      await requests.invokeAllNameServers(
-        RequestCode.DELETE_TOPIC_IN_NAMESRV,
-        { fields: { topic, clusterName } },
-        options
+    for (const clusterName of clusters) {
+      await tellRunningNameServers(requests, `the deletion of topic ${topic}`, address =>
+        requests.invoke(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, { fields: { topic, clusterName } }, options)
       )
-    const order = { namespace: ORDER_TOPIC_CONFIG, key: topic }
-    try {
-      await this.#requests.invokeAllNameServers(RequestCode.DELETE_KV_CONFIG, { fields: order }, options)
-    } catch (error) {
-      // A name server without key-value configuration has no entry to delete.
-      if (!(error instanceof NotSupportedError)) throw error
     }
+    // Only an ordered topic needs the permission to change that list. Not every name server has one.
+    const order = await orIfUnsupported(
+      this.#nameServers.value(ORDER_TOPIC_CONFIG, topic, options),
+      async () => undefined
+    )
+    if (order !== undefined) await this.#nameServers.deleteValue(ORDER_TOPIC_CONFIG, topic, options)
+    if (route === undefined && configs.every(config => config === undefined)) throw noSuchTopic(topic)
   }
 
   /**

@@ -38,7 +38,9 @@ async function run(terminal: Terminal, options: AdminCommandOptions): Promise<vo
   await withAdmin(terminal, options, async admin => {
     const { absenceOf } = await import('../../doctor/absence.js')
     const load = async (report: ReportGap): Promise<BrokerLine[]> => {
-      for (const { what, advice } of (await admin.brokers.absent()).map(absenceOf)) report(`${what}; ${advice}`)
+      const absent = await admin.brokers.absent()
+      for (const { what, advice } of absent.map(absenceOf)) report(`${what}; ${advice}`)
+      if (absent.length > 0 && options.watch === undefined) terminal.exitCode = 1
       const machines = (await admin.brokers.list()).flatMap(({ cluster, brokerName, brokerAddrs }) =>
         [...brokerAddrs].map(([brokerId, address]) => ({ cluster, brokerName, brokerId, address }))
       )
