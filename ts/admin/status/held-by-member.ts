@@ -24,9 +24,16 @@ export function withBlocking(known: Progress, message: MessageExt, blocking: Blo
     const detail = `behind ${ahead.msgId} at offset ${ahead.offset}, which blocks ${blockedText(ahead)}`
     return { state: 'waiting', attempts: reconsumeTimes, detail }
   }
+  if (known.state !== 'running') return known
+  const withDetail = (detail: string): Progress => ({
+    ...known,
+    detail: [known.detail, detail].filter(Boolean).join('; ')
+  })
   const unlisted =
     blocking.total > blocking.messages.length ? ['its member lists only some of its failed messages'] : []
   const [doubt] = [...blocking.unknown, ...unlisted]
-  if (doubt === undefined || known.state !== 'running') return known
-  return { ...known, detail: [known.detail, `it may have failed: ${doubt}`].filter(Boolean).join('; ') }
+  if (doubt !== undefined) return withDetail(`it may have failed: ${doubt}`)
+  // The messages of other keys pass a stuck one, but the committed offset does not.
+  const stuck = inQueue.find(({ offset }) => offset.lt(queueOffset))
+  return stuck === undefined ? known : withDetail(`it may be done: its group's offset waits at ${stuck.offset}`)
 }

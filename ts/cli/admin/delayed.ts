@@ -33,7 +33,9 @@ const MAX_PAGE = 1_000
 
 const CANCEL_NOTES = `
 The broker needs recallMessageEnable=true. A message with a delay level, and a
-retry, cannot be cancelled.
+retry, cannot be cancelled. Beside Pub on the topic, a user needs Get on the
+cluster, and Get and Sub on the topics SCHEDULE_TOPIC_XXXX and
+rmq_sys_wheel_timer.
 
 Example:
   rocketmq-native delayed ls -t Reminders -k order-7
