@@ -14,7 +14,7 @@ const REQUEST = { code: RequestCode.GET_BROKER_CLUSTER_INFO, extFields: { withDe
 /** What one name server has said last. */
 interface View {
   /** Undefined if the server has given no list. */
-  brokers?: ReadonlySet<string> | undefined
+  facts?: ReadonlySet<string> | undefined
   askedAtMs: number
   /** The request in flight. It never rejects. */
   asking?: Promise<void> | undefined
@@ -42,24 +42,24 @@ export class NameServerViews {
     for (const address of all) {
       const view = this.#views.getOrInsert(address, { askedAtMs: -Infinity })
       // A broker may register with an empty one at any moment.
-      const isFresh = timers.now() - view.askedAtMs < FRESH_MS && view.brokers?.size !== 0
+      const isFresh = timers.now() - view.askedAtMs < FRESH_MS && view.facts?.size !== 0
       if (isFresh || view.asking !== undefined) continue
       view.askedAtMs = timers.now()
       view.asking = this.#ask(address, view, timeoutMs)
     }
   }
 
-  /** The server that knows most brokers among those that know all that `address` knows, and more. Never rejects. */
+  /** The server that knows most among those that know all that `address` knows, and more. Never rejects. */
   async findFuller(address: string, timeoutMs: number): Promise<string | undefined> {
     const awaited = [...this.#views].filter(([other, view]) => view.asking && (other === address || !view.isLate))
     if (awaited.length > 0)
       await waitAtMost(Math.min(PATIENCE_MS, timeoutMs), Promise.all(awaited.map(([, view]) => view.asking)))
     for (const [, view] of awaited) view.isLate = view.asking !== undefined
-    let known = this.#views.get(address)?.brokers
+    let known = this.#views.get(address)?.facts
     let fullest: string | undefined
-    for (const [other, { brokers, isLate }] of this.#views) {
-      if (isLate || !known || !brokers || brokers.size <= known.size || !brokers.isSupersetOf(known)) continue
-      known = brokers
+    for (const [other, { facts, isLate }] of this.#views) {
+      if (isLate || !known || !facts || facts.size <= known.size || !facts.isSupersetOf(known)) continue
+      known = facts
       fullest = other
     }
     return fullest
@@ -67,11 +67,11 @@ export class NameServerViews {
 
   async #ask(address: string, view: View, timeoutMs: number): Promise<void> {
     try {
-      view.brokers = brokersIn(await this.#remoting.invoke(address, REQUEST, { timeoutMs }))?.names
+      view.facts = brokersIn(await this.#remoting.invoke(address, REQUEST, { timeoutMs }))?.facts
       view.isLate = false
     } catch {
       // A lookup reports a server that fails once it needs that one.
-      view.brokers = undefined
+      view.facts = undefined
     }
     view.asking = undefined
   }
@@ -80,8 +80,8 @@ export class NameServerViews {
 /** What a name server knows of the brokers. */
 export interface RegisteredBrokers {
   readonly count: number
-  /** Those that are registered, and on ours also those that have left and are not retired. */
-  readonly names: ReadonlySet<string>
+  /** That a broker exists, which ours also knows of one that has left, and that it is registered. */
+  readonly facts: ReadonlySet<string>
   /** The brokers whose topics it knows: those with a master, and on ours also those whose master has just left. */
   readonly withTopics: ReadonlySet<string>
 }
@@ -102,7 +102,10 @@ export function brokersIn({ code, body }: RemotingCommand): RegisteredBrokers | 
   const departed = (info.departedMasters ?? []).filter(({ isRetired }) => !isRetired)
   return {
     count: brokers.length,
-    names: new Set([...brokers.map(([name]) => name), ...departed.map(({ brokerName }) => brokerName)]),
+    facts: new Set([
+      ...brokers.flatMap(([name]) => [`exists ${name}`, `registered ${name}`]),
+      ...departed.map(({ brokerName }) => `exists ${brokerName}`)
+    ]),
     withTopics: new Set([...masters.map(([name]) => name), ...(info.absentMasters ?? [])])
   }
 }

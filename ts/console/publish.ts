@@ -1,5 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
+import { inPart } from '../admin/requests/roster.js'
 import type { Query } from './query.js'
 import type { Published } from './types.js'
 
@@ -8,7 +9,7 @@ export async function publish(admin: Admin, query: Query, body: Buffer, options:
   const topic = query.text('topic')
   const properties = query.pairs('property')
   // A typo must not create a topic.
-  await admin.topics.route(topic, options)
+  await inPart(() => admin.topics.route(topic, options))
   const [tags, keys, orderingKey, liteTopic] = ['tags', 'keys', 'orderingKey', 'liteTopic'].map(name =>
     query.optional(name)
   )

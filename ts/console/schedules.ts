@@ -1,4 +1,5 @@
 import type { Admin } from '../admin/admin.js'
+import { inPart } from '../admin/requests/roster.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { pageOf } from './pages.js'
@@ -68,7 +69,7 @@ export async function setSchedule(admin: Admin, query: Query, body: Buffer): Pro
     throw new InvalidArgumentError(`schedule ${name} exists already; choose another name, or edit it from the list`)
   const [topic, cron] = [query.text('topic'), query.optional('cron')]
   // A typo must not create a topic.
-  await admin.topics.route(topic)
+  await inPart(() => admin.topics.route(topic))
   const timing =
     cron === undefined ? { everyMs: query.whole('everyMs') } : { cron, timeZone: query.optional('timeZone') }
   const message = {

@@ -153,6 +153,36 @@ describe('a change that was done in part', () => {
     assert.deepEqual(await admin.access.users({ ...ON_WEST, filter: 'leaver' }), [])
   })
 
+  it('the commands revoke at once too, and find what is left on the other master', async () => {
+    const policies = ['Topic:A', 'Topic:B'].map(
+      resource => ({ resource, actions: ['Pub'], decision: 'Allow' }) as const
+    )
+    for (const user of ['guest', 'temp']) await admin.access.createUser(user, { password: 'a long secret' })
+    await admin.access.allow('User:guest', policies)
+    const commands = [
+      ['users', 'delete', 'temp', '--yes'],
+      ['acl', 'revoke', 'guest', 'Topic:A', 'Topic:B']
+    ]
+    const leftOn = async (where: typeof ON_EAST) => [
+      ...(await admin.access.users({ ...where, filter: 'temp' })),
+      ...(await admin.access.rules({ ...where, subject: 'guest' })).flatMap(rules => rules.policies)
+    ]
+    await masters.stopWest()
+    for (const words of commands) await masters.cli(...words).failsWith(NAMES_WEST.message)
+    assert.deepEqual(await leftOn(ON_EAST), [])
+    await masters.startWest()
+    for (const words of commands) await succeeds(...words)
+    assert.deepEqual(await leftOn(ON_WEST), [])
+  })
+
+  it('a reset does not begin if one of the masters lacks the group', async () => {
+    await admin.groups.create('lopsided', {}, ON_EAST)
+    await assert.rejects(
+      admin.offsets.reset('lopsided', 'Orders', 'end'),
+      /broker west has the topic and lacks the group/
+    )
+  })
+
   it('a creation is completed if it has the same settings', async () => {
     const creations = [
       (same: boolean, where = {}) => admin.topics.create('Half', { retentionMs: same ? 60_000 : 90_000 }, where),

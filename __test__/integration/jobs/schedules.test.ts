@@ -261,6 +261,8 @@ describe('a schedule', () => {
     await until('it is gone', async () => (await admin.brokers.list()).length === 1)
     await assert.rejects(schedules.set('tick', periodic), /broker broker-b, which fires it, is down/)
     await assert.rejects(schedules.delete('tick'), /broker broker-b, which fires it, is down/)
+    await assert.rejects(schedules.list(), /broker broker-b is absent/)
+    await admin.brokers.retire('broker-b')
     assert.match((await schedules.list())[0]!.problem!, /is down/)
     await schedules.delete('tick', { force: true })
     assert.equal((await schedules.set('tick', periodic)).brokerName, 'broker-a')

@@ -5,7 +5,7 @@ import type { RemotingCommand } from '../../remoting/types.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from '../requests/requests.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
-import { type Change, anyMaster, type StateChange, changeState, surveyState } from './state-changes.js'
+import { type Change, anyMaster, readEachState, type StateChange, changeState, surveyState } from './state-changes.js'
 import type { OutdatedBroker } from './state-copies.js'
 
 /** A broker user (`remoting/protocol/body/UserInfo.java`). */
@@ -137,13 +137,15 @@ export class AccessAdmin {
     const { resource, onlyDefaults } = where
     if (onlyDefaults && resource === undefined) throw new InvalidArgumentError('onlyDefaults needs a resource')
     // A request removes a resource from one type of policy, and accounts imported from ACL 1.0 also have `Default` ones.
-    const all =
-      resource === undefined ? [] : await this.#list(RequestCode.AUTH_LIST_ACL, { subjectFilter: subject }, where)
-    const types = all
+    const list = (one: BrokerChoice): Promise<ResponseBody[]> =>
+      this.#list(RequestCode.AUTH_LIST_ACL, { subjectFilter: subject }, one)
+    const all = resource === undefined ? [] : (await readEachState(this.#requests, where, list)).found
+    const found = all
       .filter(rules => rules.text('subject') === subject)
       .flatMap(rules => rules.objects('policies'))
       .filter(policy => policy.objects('entries').some(entry => entry.text('resource') === resource))
       .map(policy => policy.text('policyType'))
+    const types = [...new Set(found)]
     const remove = (policyType: string | undefined): Promise<AccessChange> =>
       this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where, isGone)
     if (onlyDefaults) return remove('Default')

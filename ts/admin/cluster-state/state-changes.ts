@@ -3,7 +3,7 @@
  * keeper, which reports who lacks it. Apache's brokers and separate brokers each have their own state, and get the
  * change one by one.
  */
-import { ConnectionError, RocketMQError, TimeoutError, toError } from '../../errors.js'
+import { ConnectionError, InvalidArgumentError, RocketMQError, TimeoutError, toError } from '../../errors.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
@@ -212,32 +212,58 @@ class Delivery {
   }
 }
 
+/** The masters that hold the states of the chosen brokers. */
+interface Holders {
+  /** One that responds for each state. A cluster has one state, and a separate broker has its own. */
+  readonly masters: readonly BrokerAt[]
+  /** Why a state cannot be read. Within `inPart()` an absent broker is no such cause. */
+  readonly gap: Error | undefined
+}
+
+/** @throws if no state can be read */
+async function stateHolders(requests: AdminRequests, where: BrokerChoice): Promise<Holders> {
+  const { names, masters } = await choose(requests, where)
+  if (masters.length === 1 && names.length === 1) return { masters, gap: undefined }
+  const found = await findKeepers(requests, masters, names, where)
+  const following = new Set(found.flatMap(({ keeper }) => keeper?.brokerNames ?? []))
+  const separate = found.filter(({ master, keeper }) => keeper === undefined && !following.has(master.brokerName))
+  const silent = separate.filter(({ error }) => error instanceof TimeoutError || error instanceof ConnectionError)
+  const byKeeper = new Map(found.flatMap(({ master, keeper }) => (keeper ? [[keeper.name, master]] : [])))
+  const holding = new Set([
+    ...byKeeper.values(),
+    ...separate.flatMap(each => (silent.includes(each) ? [] : each.master))
+  ])
+  const requireOthers = async (): Promise<undefined> => {
+    const needed = (await requests.cluster(where)).filter(
+      ({ brokerName, brokerAddrs }) => brokerAddrs.has(MASTER_ID) || !following.has(brokerName)
+    )
+    await requests.mastersAmong(needed, 'shared', where)
+  }
+  const gap = silent[0]?.error ?? (masters.length < names.length ? await requireOthers().catch(toError) : undefined)
+  if (holding.size === 0) throw gap ?? new InvalidArgumentError('brokers must name at least one broker')
+  return { masters: masters.filter(master => holding.has(master)), gap }
+}
+
 /**
- * One of the chosen masters, one that responds if possible, for reading the state that they all have.
+ * The first of the chosen masters that responds, for reading the state that they all have.
  *
  * @throws RouteError, ConnectionError or TimeoutError if a broker is down that has a state of its own
  */
 export async function anyMaster(requests: AdminRequests, where: BrokerChoice): Promise<BrokerAt> {
-  const { names, masters } = await choose(requests, where)
-  if (masters.length === 1 && names.length === 1) return masters[0]!
-  const found = await findKeepers(requests, masters, names, where)
-  const following = new Set(found.flatMap(({ keeper }) => keeper?.brokerNames ?? []))
-  for (const { master, error } of found) {
-    const isSilent = error instanceof TimeoutError || error instanceof ConnectionError
-    if (isSilent && !following.has(master.brokerName)) throw error
-  }
-  if (masters.length < names.length) {
-    const brokers = await requests.cluster(where)
-    await requests.mastersAmong(
-      brokers.filter(({ brokerName, brokerAddrs }) => brokerAddrs.has(MASTER_ID) || !following.has(brokerName)),
-      'shared',
-      where
-    )
-  }
-  const isResponding = (master: BrokerAt): boolean => found.some(each => each.master === master && !each.error)
-  return (
-    masters.find(isResponding) ?? requests.instance.health.preferred(masters)[0] ?? (await requests.chosen(where))[0]!
-  )
+  const { masters, gap } = await stateHolders(requests, where)
+  if (gap !== undefined) throw gap
+  return masters[0]!
+}
+
+/** Reads from every state that can be read, for what has to be revoked wherever it is. */
+export async function readEachState<T>(
+  requests: AdminRequests,
+  where: BrokerChoice,
+  read: (one: BrokerChoice) => Promise<readonly T[]>
+): Promise<{ found: T[]; isComplete: boolean }> {
+  const { masters, gap } = await stateHolders(requests, where)
+  const parts = await Promise.all(masters.map(({ address }) => read({ brokers: [address], signal: where.signal })))
+  return { found: parts.flat(), isComplete: gap === undefined }
 }
 
 /** The keepers of the chosen brokers, and the brokers that lack their state or could not be asked. */

@@ -19,6 +19,7 @@ import { parseGroups } from './replica-groups.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { AdminCallOptions, AdminRequests, RequestParts } from '../requests/requests.js'
 import { hasResponseCode } from '../requests/requests.js'
+import { retireBroker } from '../servers/retirement.js'
 
 const HAND_OVER_TIMEOUT_MS = 30_000
 const POLL_MS = 50
@@ -212,7 +213,7 @@ export class ReplicaAdmin {
 
   /**
    * Makes the controller forget a replica whose data is gone for good. If it was the last eligible replica, another is elected,
-   * and the messages that the new master lacks are lost.
+   * and the messages that the new master lacks are lost. With the last replica of an absent broker, it retires that broker.
    *
    * @throws BrokerError if the replica is alive or unknown
    */
@@ -227,6 +228,10 @@ export class ReplicaAdmin {
       { fields: { clusterName, brokerName, brokerControllerIdsToClean: id } },
       options
     )
+    const { absent } = await this.#requests.attendance(options)
+    if (!absent.some(broker => broker.brokerName === brokerName)) return
+    const [rest] = await this.groups([brokerName], options)
+    if (!rest?.replicas.length) await retireBroker(this.#requests, brokerName, options)
   }
 
   #groupNames(options: ControllerCallOptions): Promise<string[]> {

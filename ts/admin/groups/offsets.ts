@@ -118,6 +118,7 @@ export class OffsetAdmin {
       if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) return undefined
       throw error
     })
+    await this.#checkIsOnAll(group, brokers, options)
     await this.#checkReachesAll(group, members, brokers, options)
     await this.#checkResetsLite(group, topic, brokers, options)
     const positions = await Promise.all(
@@ -385,6 +386,19 @@ export class OffsetAdmin {
       if (!hasResponseCode(error, ResponseCode.SYSTEM_ERROR) || (await this.#resetsItself(address, options)))
         throw error
     }
+  }
+
+  /** A broker that lacks the group refuses its reset, when the others have made theirs. */
+  async #checkIsOnAll(group: string, brokers: readonly BrokerAt[], options: AdminCallOptions): Promise<void> {
+    if (brokers.length < 2) return
+    const isMissingOn = ({ address }: BrokerAt): Promise<boolean | undefined> =>
+      unlessRefused(this.#groups.config(group, address, options).then(config => config === undefined))
+    const areMissing = await Promise.all(brokers.map(isMissingOn))
+    const lacking = brokers.filter((_broker, at) => areMissing[at]).map(({ brokerName }) => brokerName)
+    if (lacking.length === 0 || lacking.length === brokers.length) return
+    throw new RouteError(
+      `group ${group} was not reset, because broker ${lacking.join(', ')} has the topic and lacks the group; create it there first`
+    )
   }
 
   async #reset(

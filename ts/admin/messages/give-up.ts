@@ -85,7 +85,7 @@ export class GivingUp {
     const outcome = (['pending', 'dead', 'done'] as const).find(each => outcomes.includes(each))
     if (outcome !== undefined) return outcome
     throw this.#notBlocking(
-      'it has not failed, is finished, or waits behind another message, or its queue has just moved'
+      'it has not failed, is finished, or waits behind another message, or its queue has just moved; messages blocking lists the positions of those that block'
     )
   }
 

@@ -119,6 +119,11 @@ export async function inPart<T>(read: () => Promise<T>): Promise<{ result: T; ab
   }
 }
 
+/** Tells {@link inPart} of a broker that was asked in vain. */
+export function leaveOut(brokerName: string): void {
+  leftOut.getStore()?.add(brokerName)
+}
+
 /**
  * The brokers that a call asks: all of `needed`, or within {@link inPart} those that can be asked. Every call that
  * covers several brokers passes them through here.

@@ -245,7 +245,7 @@ function isFiring({ broker, info }: Entry): boolean {
 }
 
 function brokerIsDown(brokerName: string): string {
-  return `broker ${brokerName}, which fires it, is down; start it, or delete the schedule with force if the broker is gone for good`
+  return `broker ${brokerName}, which fires it, is down; start it, or if it is gone for good, delete the schedule with force and retire the broker`
 }
 
 /** The entry that describes one schedule. Those that name a broker which does not have it are left from a failed call. */

@@ -10,9 +10,8 @@ import type { GroupLag } from '../groups/lag.js'
 import { inspectBacklog, parseLag } from '../groups/lag.js'
 import { changeSettings, parseProperties } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
-import { orIfUnsupported } from '../requests/requests.js'
 import type { AbsentBroker } from '../requests/roster.js'
-import { tellRunningNameServers } from '../topics/unreached-name-servers.js'
+import { retireBroker } from './retirement.js'
 
 /** Changes settings of all replicas of a broker. */
 type UpdateReplicas = (
@@ -103,7 +102,7 @@ export class BrokerAdmin {
 
   /**
    * Goes on without an absent broker that is gone for good. If it registers again it counts again, and lacks the changes
-   * that were made meanwhile.
+   * that were made meanwhile. Ordering keys still wait until it has been away for 35 seconds.
    *
    * @throws InvalidArgumentError if it is registered, RouteError if no such broker is known
    */
@@ -117,14 +116,7 @@ export class BrokerAdmin {
         reason: 'notFound'
       })
     }
-    const tell = (address: string): Promise<unknown> =>
-      orIfUnsupported<unknown>(
-        this.#requests.invoke(address, RequestCode.RETIRE_BROKER, { fields: { brokerName } }, options),
-        // A name server that does not know the request remembers no broker either.
-        async () => undefined
-      )
-    await tellRunningNameServers(this.#requests, `the retirement of broker ${brokerName}`, tell)
-    this.#requests.forgetBroker(brokerName)
+    await retireBroker(this.#requests, brokerName, options)
   }
 
   /** A broker's runtime information, as strings: `brokerVersionDesc`, `bootTimestamp`, `putTps`, `commitLogDiskRatio` and more. */

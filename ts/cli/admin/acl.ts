@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError } from 'commander'
 import type { AccessRules } from '../../admin/cluster-state/access.js'
 import type { Admin } from '../../admin/admin.js'
+import type { BrokerChoice } from '../../admin/requests/requests.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
 import type { Terminal } from '../terminal.js'
@@ -82,14 +83,14 @@ function parseActions(text: string): string[] {
 }
 
 /** Brokers filter by a part of the name, so the exact match is made here. */
-async function rulesOf(admin: Admin, user: string | undefined, options: Options): Promise<AccessRules[]> {
-  const rules = await admin.access.rules(whereOf(options))
+async function rulesOf(admin: Admin, user: string | undefined, where: BrokerChoice): Promise<AccessRules[]> {
+  const rules = await admin.access.rules(where)
   return rules.filter(({ subject }) => user === undefined || subject === `User:${user}`)
 }
 
 async function list(terminal: Terminal, user: string | undefined, options: Options): Promise<void> {
   await withRunningBrokers(terminal, options, async admin => {
-    const rules = await rulesOf(admin, user, options)
+    const rules = await rulesOf(admin, user, whereOf(options))
     await show(terminal, options, async () => rules, policyLines)
     // It only explains an empty list, and needs a further permission.
     if (user !== undefined && rules.length === 0 && !(await hasUser(admin, user, options).catch(() => true)))
@@ -125,17 +126,28 @@ async function grant(terminal: Terminal, user: string, resources: string[], opti
 async function revoke(terminal: Terminal, user: string, resources: string[] = [], options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
     // Brokers report success for a misspelt name, and the real policy would stay.
-    const present = (await rulesOf(admin, user, options)).flatMap(({ policies }) => policies.map(each => each.resource))
-    if (present.length === 0) throw new Error(`user ${user} has no policies`)
+    const { readEachState } = await import('../../admin/cluster-state/state-changes.js')
+    const { found, isComplete } = await readEachState(admin.requests, whereOf(options), one =>
+      rulesOf(admin, user, one)
+    )
+    const present = [...new Set(found.flatMap(({ policies }) => policies.map(each => each.resource)))]
+    if (isComplete && present.length === 0) throw new Error(`user ${user} has no policies`)
     const unknown = resources.find(resource => !present.includes(resource))
-    if (unknown !== undefined)
+    if (isComplete && unknown !== undefined)
       throw new Error(`user ${user} has no policy for ${unknown}, only for ${present.join(', ')}`)
     if (resources.length === 0) {
       await confirm(terminal, `Remove all policies of user ${user}?`, options)
       warnOfOutdated(terminal, await admin.access.revoke(`User:${user}`, whereOf(options)))
     }
-    for (const resource of resources)
-      warnOfOutdated(terminal, await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource }))
+    // A broker that is down fails each of them, and must not keep the later ones from the other brokers.
+    const failures: unknown[] = []
+    for (const resource of resources) {
+      await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource }).then(
+        change => warnOfOutdated(terminal, change),
+        (error: unknown) => failures.push(error)
+      )
+    }
+    if (failures.length > 0) throw failures[0]
   })
   terminal.printError(`the policies of user ${user} for ${resources.join(', ') || 'all resources'} were removed`)
 }

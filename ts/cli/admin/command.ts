@@ -216,7 +216,11 @@ export async function forEachBroker(
     result.status === 'rejected' ? [{ name: brokers[at]!.brokerName, error: toError(result.reason) }] : []
   )
   if (failures.length > 0 && failures.length === brokers.length) throw failures[0]!.error
-  for (const { name, error } of failures) report(`broker ${name} is omitted: ${error.message}`)
+  const { leaveOut } = await import('../../admin/requests/roster.js')
+  for (const { name, error } of failures) {
+    leaveOut(name)
+    report(`broker ${name} is omitted: ${error.message}`)
+  }
   for (const [at, { brokerName, brokerAddrs }] of brokers.entries()) {
     if (brokerAddrs.has(MASTER_ID) || results[at]!.status === 'rejected') continue
     report(`broker ${brokerName} has no master: its data comes from a slave, and may be out of date`)

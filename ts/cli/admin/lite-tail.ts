@@ -37,7 +37,7 @@ async function tail(terminal: Terminal, liteTopic: string, options: Options): Pr
   const { topic, from, count, json } = options
   const signal = terminal.stopSignal()
   // `follow()` would wait for a misspelt topic to be created.
-  await withAdmin(terminal, options, admin => admin.topics.route(topic))
+  await withAdmin(terminal, options, admin => admin.requests.brokersOf(topic, {}))
   const { follow } = await import('../../consumer/follow/follow.js')
   const client = { namesrvAddr: options.nameServer, ...connectionOf(options, terminal.env), onError: terminal.warn }
   let printed = 0

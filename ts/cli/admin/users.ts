@@ -108,7 +108,12 @@ async function remove(terminal: Terminal, username: string, options: Options): P
   await confirm(terminal, `Delete user ${username} and its policies?`, options)
   await withAdmin(terminal, options, async admin => {
     // Brokers report success for a misspelt name, and the real user would keep its access.
-    if (!(await hasUser(admin, username, options))) throw new Error(`user ${username} does not exist`)
+    const { readEachState } = await import('../../admin/cluster-state/state-changes.js')
+    const { found, isComplete } = await readEachState(admin.requests, whereOf(options), one =>
+      admin.access.users({ ...one, filter: username })
+    )
+    if (isComplete && !found.some(user => user.username === username))
+      throw new Error(`user ${username} does not exist`)
     warnOfOutdated(terminal, await admin.access.deleteUser(username, whereOf(options)))
   })
   terminal.printError(`user ${username} was deleted`)
