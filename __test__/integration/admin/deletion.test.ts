@@ -370,11 +370,14 @@ it("deletes a group's dead letters although one name server does not respond", a
   const topics = ['%RETRY%shop', '%DLQ%shop']
   await using setup = await setUp(topics)
   await setup.admin.groups.create('shop')
-  await using admin = await startAdmin({
-    nameServerAddress: `${setup.server.nameServerAddress};127.0.0.1:${await freePort()}`
-  })
-  await assert.rejects(admin.groups.delete('shop'), { code: 'RMQ_CONNECTION' })
-  const left = await setup.admin.topics.list()
+  const reported: string[] = []
+  await using admin = await startAdmin(
+    { nameServerAddress: `${setup.server.nameServerAddress};127.0.0.1:${await freePort()}` },
+    { onError: ({ message }) => reported.push(message) }
+  )
+  await admin.groups.delete('shop')
+  assert.match(reported.join(), /the deletion of topic %DLQ%shop has not reached name server/)
+  const left = await setup.admin.topics.list({ all: true })
   assert.deepEqual(
     topics.filter(topic => left.includes(topic)),
     []

@@ -121,8 +121,11 @@ test('dead letters are not counted as none while no replica has a role', async (
   assert.equal(await admin.messages.countDeadLetters('workers'), 0)
   await Promise.all(cluster.nodes.map(node => node.stop()))
   await cluster.nodes[0]!.restart()
-  const failure = (): Promise<string> => admin.messages.countDeadLetters('workers').then(String, String)
-  await until('it says why', async () => (await failure()).includes('no master is registered'))
+  const failureOf = (client: Admin): Promise<string> => client.messages.countDeadLetters('workers').then(String, String)
+  await until('it names the broker that it has seen', async () => /broker \S+ is absent/.test(await failureOf(admin)))
+  await using newcomer = new Admin({ namesrvAddr: cluster.nameServerAddress })
+  await newcomer.start()
+  await until('a new client says why', async () => (await failureOf(newcomer)).includes('no master is registered'))
 })
 
 test('a list of peers that cannot form a cluster is refused', async () => {

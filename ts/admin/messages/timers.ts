@@ -4,6 +4,7 @@ import { InvalidArgumentError, hasCause, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { RETRY_PREFIX, TIMER_TOPIC } from '../../message/topics.js'
+import { isError } from '../../realm.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { readMessage, readQueue } from '../requests/read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
@@ -204,7 +205,7 @@ export async function recallTimer(
   try {
     await requests.invoke(address, RequestCode.RECALL_MESSAGE, { fields }, options)
   } catch (error) {
-    if (error instanceof Error && hasCause(error, 'recallTooLate')) {
+    if (isError(error) && hasCause(error, 'recallTooLate')) {
       const due = new Date(slotOf(record)).toISOString()
       error.message = `it is too late to cancel message ${msgId}: the second in which it is due began at ${due}, so broker ${brokerName} has delivered it to topic ${topic}, or is about to`
     }

@@ -1,7 +1,7 @@
 /** Which brokers an answer has to cover, and what happens if one of them is missing. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { RETIRED_AFTER_MS } from '../../client/absent-masters.js'
-import { ClientErrorCode, RocketMQError, RouteError } from '../../errors.js'
+import { ClientErrorCode, RouteError } from '../../errors.js'
 import { asArgument } from '../../format.js'
 import { isError } from '../../realm.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
@@ -113,8 +113,8 @@ export async function inPart<T>(read: () => Promise<T>): Promise<{ result: T; ab
     const text = `${error.message} (without ${[...names].sort().join(', ')}, which could not be asked)`
     // What is missing may be there.
     if (error instanceof RouteError && error.reason === 'notFound') throw new RouteError(text, { cause: error })
-    // The message of other errors, such as a DOMException, may be read-only.
-    if (error.constructor === Error || error instanceof RocketMQError) error.message = text
+    // Unlike an assignment, this does not throw for the read-only message of a DOMException.
+    Reflect.set(error, 'message', text)
     throw error
   }
 }

@@ -1,7 +1,7 @@
 import type Long from 'long'
 import { checkQueue } from '../../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic, isSystemTopic } from '../../client/validators.js'
-import { InvalidArgumentError, NotSupportedError, hasCause } from '../../errors.js'
+import { InvalidArgumentError, NotSupportedError, RouteError, hasCause } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../../message/message-queue.js'
 import { RequestCode } from '../../remoting/request-code.js'
@@ -256,6 +256,8 @@ export class TopicAdmin {
     // The route may be gone although an earlier call has not reached every broker, or was undone by a failover.
     const { route } = await requests.place(topic, options)
     const candidates = route?.brokerDatas ?? (await requests.expected(options))
+    if (candidates.length === 0)
+      throw new RouteError(`topic ${topic} cannot be deleted: no broker is registered; start the brokers`)
     const clusters =
       options.cluster === undefined ? new Set(candidates.map(({ cluster }) => cluster)) : [options.cluster]
     const reach = route?.logicalQueues === undefined ? reachOf(topic) : 'each'
