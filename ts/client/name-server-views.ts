@@ -7,6 +7,8 @@ import type { Remoting } from './remoting.js'
 
 /** How long the list of a server is used, so that lookups of many topics cost one more request to each server. */
 const FRESH_MS = 1_000
+/** A server that hangs is asked this rarely. */
+const LATE_FRESH_MS = 10_000
 /** A response is at hand already, so a server that hangs must not hold it up for long. */
 const PATIENCE_MS = 500
 const REQUEST = { code: RequestCode.GET_BROKER_CLUSTER_INFO, extFields: { withDepartures: 'true' } }
@@ -42,7 +44,7 @@ export class NameServerViews {
     for (const address of all) {
       const view = this.#views.getOrInsert(address, { askedAtMs: -Infinity })
       // A broker may register with an empty one at any moment.
-      const isFresh = timers.now() - view.askedAtMs < FRESH_MS && view.facts?.size !== 0
+      const isFresh = timers.now() - view.askedAtMs < (view.isLate ? LATE_FRESH_MS : FRESH_MS) && view.facts?.size !== 0
       if (isFresh || view.asking !== undefined) continue
       view.askedAtMs = timers.now()
       view.asking = this.#ask(address, view, timeoutMs)
@@ -54,7 +56,7 @@ export class NameServerViews {
     const awaited = [...this.#views].filter(([other, view]) => view.asking && (other === address || !view.isLate))
     if (awaited.length > 0)
       await waitAtMost(Math.min(PATIENCE_MS, timeoutMs), Promise.all(awaited.map(([, view]) => view.asking)))
-    for (const [, view] of awaited) view.isLate = view.asking !== undefined
+    for (const [, view] of awaited) if (view.asking !== undefined) view.isLate = true
     let known = this.#views.get(address)?.facts
     let fullest: string | undefined
     for (const [other, { facts, isLate }] of this.#views) {
@@ -72,6 +74,7 @@ export class NameServerViews {
     } catch {
       // A lookup reports a server that fails once it needs that one.
       view.facts = undefined
+      view.isLate = timers.now() - view.askedAtMs >= PATIENCE_MS
     }
     view.asking = undefined
   }

@@ -35,7 +35,7 @@ export async function positionsAt(
   options: AdminCallOptions
 ): Promise<Position[]> {
   const [route, stats] = await Promise.all([
-    admin.topics.route(topic, options),
+    admin.topics.wholeRoute(topic, options),
     unlessRefused(admin.topics.stats(topic, options))
   ])
   const reported = new Map(stats?.queues.map(each => [each.queue.key, each]))

@@ -9,7 +9,7 @@ export async function publish(admin: Admin, query: Query, body: Buffer, options:
   const topic = query.text('topic')
   const properties = query.pairs('property')
   // A typo must not create a topic.
-  await inPart(() => admin.topics.route(topic, options))
+  await inPart(() => admin.topics.wholeRoute(topic, options))
   const [tags, keys, orderingKey, liteTopic] = ['tags', 'keys', 'orderingKey', 'liteTopic'].map(name =>
     query.optional(name)
   )

@@ -69,7 +69,7 @@ export async function setSchedule(admin: Admin, query: Query, body: Buffer): Pro
     throw new InvalidArgumentError(`schedule ${name} exists already; choose another name, or edit it from the list`)
   const [topic, cron] = [query.text('topic'), query.optional('cron')]
   // A typo must not create a topic.
-  await inPart(() => admin.topics.route(topic))
+  await inPart(() => admin.topics.wholeRoute(topic))
   const timing =
     cron === undefined ? { everyMs: query.whole('everyMs') } : { cron, timeZone: query.optional('timeZone') }
   const message = {

@@ -23,7 +23,7 @@ export async function listTopics(client: Admin, query: Query, options: AdminCall
 /** One topic. */
 export async function showTopic(client: Admin, query: Query, options: AdminCallOptions): Promise<TopicDetails> {
   const topic = query.text('topic')
-  const route = await client.topics.route(topic, options)
+  const route = await client.topics.wholeRoute(topic, options)
   const [stats, storage, groups, isParent] = await Promise.all([
     client.topics.stats(topic, options),
     storageOf(client, topic, options),

@@ -91,7 +91,7 @@ export async function retentionFindings(admin: Admin, topic: string): Promise<Fi
 /** Undefined if the topic does not exist. */
 export async function routeOf(admin: Admin, topic: string): Promise<TopicRouteData | undefined> {
   try {
-    return await admin.topics.route(topic)
+    return await admin.topics.wholeRoute(topic)
   } catch (error) {
     if (error instanceof RouteError && error.clientErrorCode === ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION)
       return undefined

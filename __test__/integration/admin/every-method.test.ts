@@ -24,7 +24,11 @@ let letterOnWest: MessageExt
 const OF_ALL: Calls = {
   apply: admin => admin.apply({ topics: { Applied: { queues: 1 } } }),
   describe: admin => admin.describe(),
-  'topics.route': admin => admin.topics.route('Orders'),
+  'topics.route': async admin => {
+    const { absent } = await admin.topics.route('Orders')
+    if (absent !== undefined) throw new Error(`it says that it lacks ${absent.map(each => each.queues.brokerName)}`)
+  },
+  'topics.wholeRoute': admin => admin.topics.wholeRoute('Orders'),
   'topics.list': admin => admin.topics.list(),
   'topics.stats': admin => admin.topics.stats('Orders'),
   'topics.storage': admin => admin.topics.storage('Orders'),
@@ -229,7 +233,12 @@ describe('with one of two masters away', () => {
   it('so does a call that needs a frozen master', { skip: process.platform === 'win32' }, async () => {
     const unchanged = await stateOfEast()
     // The name server still has its topics, and it may still have clients.
-    const passing = ['topics.route', 'topics.list', ...Object.keys(OF_ANY).filter(name => !OF_EVERY_CLIENT.has(name))]
+    const passing = [
+      'topics.route',
+      'topics.wholeRoute',
+      'topics.list',
+      ...Object.keys(OF_ANY).filter(name => !OF_EVERY_CLIENT.has(name))
+    ]
     using _ = masters.freezeWest()
     assert.deepEqual(await wrongOutcomes(passing, 3_000), [])
     assert.deepEqual(await stateOfEast(), unchanged)

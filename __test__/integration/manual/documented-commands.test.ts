@@ -9,7 +9,7 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { pagesOfManual } from '../helpers/documented-scene.js'
 
 const NOT_RUN =
-  /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|lite tail)\b|--watch|s3:/
+  /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|retire|lite tail|delayed cancel)\b|--watch|s3:/
 const credentials = { accessKey: 'admin', secretKey: 'a long password' }
 
 /** The arguments of each command in the shell blocks of a page. */

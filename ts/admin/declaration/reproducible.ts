@@ -34,7 +34,7 @@ export async function onlyReproducible<T extends Sections>(
   }
   const ofTopic = async (topic: string | undefined): Promise<string | undefined> => {
     if (topic === undefined || Object.hasOwn(sections.topics, topic)) return undefined
-    const route = await unlessNotFound(admin.topics.route(topic, where))
+    const route = await unlessNotFound(admin.topics.wholeRoute(topic, where))
     return route === undefined ? `its topic ${topic} does not exist` : undefined
   }
   const allUsers = new Map(described(sections.users))

@@ -78,7 +78,8 @@ export class Survey {
 
   /** A misspelt topic would be created by its first use. @throws InvalidArgumentError */
   async requireTopic(path: Path, topic: string): Promise<void> {
-    const exists = this.declaredTopics.get(topic) ?? (await unlessNotFound(this.admin.topics.route(topic, this.where)))
+    const exists =
+      this.declaredTopics.get(topic) ?? (await unlessNotFound(this.admin.topics.wholeRoute(topic, this.where)))
     if (!exists) throw mistake(path, `topic ${topic} will not exist; declare it under topics`)
   }
 }

@@ -112,7 +112,7 @@ function movesKeys({ change }: Step): boolean {
 /** A broker has a topic a moment before the name servers do, and only the request that has created it waits for them. */
 async function untilRouted({ admin, where }: Survey, topic: string, brokers: readonly string[]): Promise<void> {
   for (const deadlineMs = timers.now() + ROUTE_TIMEOUT_MS; ; await pause(ROUTE_POLL_MS)) {
-    const route = await unlessNotFound(admin.topics.route(topic, where))
+    const route = await unlessNotFound(admin.topics.wholeRoute(topic, where))
     const missing = brokers.find(name => !route?.queueDatas.some(({ brokerName }) => brokerName === name))
     if (missing === undefined) return
     if (timers.now() > deadlineMs)
@@ -150,7 +150,7 @@ async function checkChange(
   const count = changed.find(({ name }) => name.endsWith('QueueNums'))
   const unread = hasBothCounts ? undefined : unreadQueues(result)
   if (count !== undefined && unread !== undefined) throw mistake([...path, count.name], unread)
-  const route = exists ? await unlessNotFound(survey.admin.topics.route(topic, survey.where)) : undefined
+  const route = exists ? await unlessNotFound(survey.admin.topics.wholeRoute(topic, survey.where)) : undefined
   if (route?.logicalQueues !== undefined) throw mistake(path, 'it is a static topic, which a declaration cannot change')
 }
 
@@ -251,7 +251,7 @@ export async function describeTopics(survey: Survey): Promise<Declared<TopicDecl
   })
   const masters = await survey.masters()
   const described = await mapInTurns([...existing], async ([name, byBroker]) => {
-    const route = await unlessNotFound(topics.route(name, survey.where))
+    const route = await unlessNotFound(topics.wholeRoute(name, survey.where))
     if (route === undefined || route.logicalQueues !== undefined) return []
     const { readQueueNums, writeQueueNums, ...others } = settingsOf(describePerBroker(byBroker, masters))
     const queues = readQueueNums === writeQueueNums ? { queues: readQueueNums } : { readQueueNums, writeQueueNums }

@@ -199,7 +199,7 @@ export class GroupAdmin {
     for (const topic of [retryTopicOf(group), deadLetterTopicOf(group), REPLAY_LOG_PREFIX + group]) {
       try {
         // Most groups lack some of them, and the caller may have no permission for those.
-        await this.#topics.route(topic, { signal })
+        await this.#topics.wholeRoute(topic, { signal })
         await this.#topics.delete(topic, { signal, cluster })
         hadTopics = true
       } catch (error) {

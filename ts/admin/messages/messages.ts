@@ -429,7 +429,7 @@ export class MessageAdmin {
   }
 
   async #queues(topic: string, options: AdminCallOptions): Promise<MessageQueue[]> {
-    return subscribeQueues(topic, await waitOut(FIRST_CONTACT_MS, () => this.#topics.route(topic, options)))
+    return subscribeQueues(topic, await waitOut(FIRST_CONTACT_MS, () => this.#topics.wholeRoute(topic, options)))
   }
 }
 

@@ -5,12 +5,13 @@ import { InvalidArgumentError, NotSupportedError, RouteError, hasCause } from '.
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../../message/message-queue.js'
 import { RequestCode } from '../../remoting/request-code.js'
-import type { TopicRouteData } from '../../route/topic-route-data.js'
+import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { NameServerAdmin } from '../servers/name-servers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from '../requests/requests.js'
 import { isChosen, noSuchTopic, orIfUnsupported, unlessRefused } from '../requests/requests.js'
+import { isRegistered } from '../requests/roster.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
 import { findConfig, readConfig, readConfigs } from './broker-topics.js'
 import { type QueueChangeOptions, checkKeysMayMove, readGroupsOf } from './key-order.js'
@@ -90,8 +91,26 @@ export class TopicAdmin {
     return [...names].filter(name => all || (!hidden.has(name) && isOfUser(name))).sort(compareText)
   }
 
-  /** The route of a topic: its queues and brokers. @throws RouteError if it does not exist, or one of its brokers is absent */
+  /**
+   * The route of a topic: its queues and brokers, and in `absent` the masters that have just left.
+   *
+   * @throws RouteError if the topic does not exist, or one of its brokers is absent and the route cannot say so
+   */
   route(topic: string, options: AdminCallOptions = {}): Promise<TopicRouteData> {
+    checkTopic(topic)
+    return this.#routeWithAbsent(topic, options)
+  }
+
+  async #routeWithAbsent(topic: string, options: AdminCallOptions): Promise<TopicRouteData> {
+    const { route, brokers } = await this.#requests.place(topic, options)
+    const isNamed = ({ brokerName }: BrokerData): boolean =>
+      route?.absent?.some(({ queues }) => queues.brokerName === brokerName) === true
+    if (route !== undefined && brokers.every(broker => isRegistered(broker) || isNamed(broker))) return route
+    return this.wholeRoute(topic, options)
+  }
+
+  /** As {@link route}, for a caller that does not look at `absent`: it fails for any absent broker. @internal */
+  wholeRoute(topic: string, options: AdminCallOptions = {}): Promise<TopicRouteData> {
     checkTopic(topic)
     return this.#requests.route(topic, options)
   }

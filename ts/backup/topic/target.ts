@@ -86,7 +86,7 @@ export class TargetTopic {
   static async open(admin: Admin, topic: string): Promise<TargetTopic> {
     // A topic is often restored because a master is lost, so an absent one must not hold that up.
     const { route: listed, brokers } = await admin.requests.place(topic, {})
-    const route = { ...(listed ?? (await admin.topics.route(topic))), absent: undefined }
+    const route = { ...(listed ?? (await admin.topics.wholeRoute(topic))), absent: undefined }
     const masters = await admin.requests.mastersAmong(brokers.filter(isRegistered), 'each', {})
     for (const { brokerName, perm, readQueueNums, writeQueueNums } of wholeRoute(topic, route).route.queueDatas) {
       if (!masters.some(master => master.brokerName === brokerName))

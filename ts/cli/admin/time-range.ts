@@ -53,7 +53,7 @@ async function queueBounds(
     if (!(error instanceof NotSupportedError) || brokers !== undefined) throw error
   }
   // Apache's proxy serves no administration, but it does serve the requests of a consumer.
-  const queues = storedQueues(topic, await admin.topics.route(topic)).sort(compareMessageQueues)
+  const queues = storedQueues(topic, await admin.topics.wholeRoute(topic)).sort(compareMessageQueues)
   const bounds = []
   // One queue at a time, because the proxy refuses requests that wait too long for one of its threads.
   for (const queue of queues) {

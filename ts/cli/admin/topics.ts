@@ -196,7 +196,7 @@ function configsOf(admin: Admin, topic: string, brokers: readonly BrokerData[]):
 async function describe(terminal: Terminal, topic: string, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
     const load = async (): Promise<TopicDetails> => {
-      const route = await admin.topics.route(topic)
+      const route = await admin.topics.wholeRoute(topic)
       const [stats, storage, groups, configs] = await Promise.all([
         admin.topics.stats(topic),
         orIfUnsupported<TopicStorage | null>(admin.topics.storage(topic), async () => null),
@@ -290,7 +290,7 @@ async function create(terminal: Terminal, topic: string, options: Options): Prom
 async function warnOfUnreadQueues(terminal: Terminal, admin: Admin, topic: string, options: Options): Promise<void> {
   if (options.readQueues === undefined && options.writeQueues === undefined) return
   const { unreadQueueFindings } = await import('../../doctor/topic.js')
-  const route = await unlessRefused(admin.topics.route(topic))
+  const route = await unlessRefused(admin.topics.wholeRoute(topic))
   const configs = await unlessRefused(configsOf(admin, topic, route?.brokerDatas ?? []))
   for (const { what, advice } of unreadQueueFindings(topic, configs ?? [])) {
     terminal.printErrorWrapped(`warning: ${what}, so no consumer gets their messages; run ${advice}`)
