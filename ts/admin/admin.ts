@@ -46,7 +46,8 @@ import { TopicAdmin } from './topics/topics.js'
  * ```
  *
  * Any call can reject with BrokerError (the broker refused the request), NotSupportedError (it does not implement it), RouteError
- * (unknown topic, group or broker, or an absent one that the call needs), ConnectionError, TimeoutError or AbortedError. Names include their namespace prefix.
+ * (unknown topic, group or broker, or an absent one that the call needs), ConnectionError, TimeoutError or
+ * AbortedError. Names include their namespace prefix.
  */
 export class Admin {
   /** Topics, their settings and queues. */

@@ -61,7 +61,7 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
     const { hasBrokers, isProxy } = await examineCluster(admin, report)
     if ((hasBrokers || isProxy) && topic !== undefined) {
-      report(await examineInPart(() => examineTopic(admin, topic)).catch(unexamined(`topic ${topic}`)))
+      report(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }
     const onWatch = (groups: readonly string[]): void => {
       const which = groups.length === 1 ? `group ${groups[0]}` : counted(groups.length, 'group')

@@ -2,8 +2,8 @@
 import type { MessageFailure } from '../message/failure.js'
 
 /**
- * The property of a running info that has a {@link BlockingReport} as JSON. Every broker passes it on. A member without it
- * also lacks {@link GIVE_UP_FIELD}.
+ * The property of a running info that has a {@link BlockingReport} as JSON. Every broker passes it on. A member without
+ * it also lacks {@link GIVE_UP_FIELD}.
  */
 export const BLOCKING_PROPERTY = 'PROP_BLOCKING_MESSAGES'
 

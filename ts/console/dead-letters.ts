@@ -72,7 +72,9 @@ export async function showDeadLetters(
   }
 }
 
-/** Replays the pending dead letters: all, of a `reason`, or at a position. With `again`, that one need not be pending. */
+/**
+ * Replays the pending dead letters: all, of a `reason`, or at a position. With `again`, that one need not be pending.
+ */
 export async function replay(
   admin: Admin,
   query: Query,

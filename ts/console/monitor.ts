@@ -3,7 +3,6 @@ import type { Admin } from '../admin/admin.js'
 import type { GroupLag } from '../admin/groups/lag.js'
 import { expiredOf, oldestAgeOf } from '../admin/groups/lag-figures.js'
 import { inPart } from '../admin/requests/roster.js'
-import { examineInPart } from '../doctor/absence.js'
 import { examineCluster } from '../doctor/cluster.js'
 import { problemsOf, unexamined } from '../doctor/finding.js'
 import type { GroupSnapshot, SilentClients } from '../doctor/group.js'
@@ -121,8 +120,7 @@ export class Monitor {
     const topics = [...new Set(queues.map(({ queue }) => queue.topic))].filter(topic => !topic.startsWith('%'))
     const problems: Problem[] = []
     await inBatches(topics, async topic => {
-      for (const finding of problemsOf(await examineInPart(() => examineTopic(this.#admin, topic))))
-        problems.push({ ...finding, topic })
+      for (const finding of problemsOf(await examineTopic(this.#admin, topic))) problems.push({ ...finding, topic })
     })
     return problems
   }

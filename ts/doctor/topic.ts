@@ -5,6 +5,7 @@ import { whyNoQueue } from '../route/no-queue.js'
 import type { AbsentMaster, TopicRouteData } from '../route/topic-route-data.js'
 import { PermName, publishQueues, subscribeQueues } from '../route/topic-route-data.js'
 import { asArgument, counted, exactSpan } from '../format.js'
+import { examineInPart } from './absence.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
@@ -17,7 +18,11 @@ interface QueueCounts {
 }
 
 /** Whether a topic can be sent to and read. */
-export async function examineTopic(admin: Admin, topic: string): Promise<Finding[]> {
+export function examineTopic(admin: Admin, topic: string): Promise<Finding[]> {
+  return examineInPart(() => findingsOf(admin, topic))
+}
+
+async function findingsOf(admin: Admin, topic: string): Promise<Finding[]> {
   const route = await routeOf(admin, topic)
   if (route === undefined) return [await unknown(admin, topic)]
   const findings: Finding[] = []

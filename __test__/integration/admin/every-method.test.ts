@@ -124,7 +124,10 @@ const OF_WEST: Calls = {
   'clients.allProducers': admin => admin.clients.allProducers('west')
 }
 
-/** Their result is whole without west: it has no clients, follows no other broker's users, and any broker takes a message. */
+/**
+ * Their result is whole without west: it has no clients, follows no other broker's users, and any broker takes a
+ * message.
+ */
 const OF_ANY: Calls = {
   'groups.members': admin => admin.groups.members('watching'),
   'groups.subscription': admin => admin.groups.subscription('watching', 'Live'),

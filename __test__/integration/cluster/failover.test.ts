@@ -114,6 +114,8 @@ test('Admin leaves a name server that is cut off from the cluster', async () => 
   assert.equal((await admin.topics.config(topic, 'broker-a')).writeQueueNums, 2)
 })
 
+const failureOf = (client: Admin): Promise<string> => client.messages.countDeadLetters('workers').then(String, String)
+
 test('dead letters are not counted as none while no replica has a role', async () => {
   await using cluster = await startCluster()
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
@@ -121,7 +123,6 @@ test('dead letters are not counted as none while no replica has a role', async (
   assert.equal(await admin.messages.countDeadLetters('workers'), 0)
   await Promise.all(cluster.nodes.map(node => node.stop()))
   await cluster.nodes[0]!.restart()
-  const failureOf = (client: Admin): Promise<string> => client.messages.countDeadLetters('workers').then(String, String)
   await until('it names the broker that it has seen', async () => /broker \S+ is absent/.test(await failureOf(admin)))
   await using newcomer = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await newcomer.start()

@@ -1,4 +1,4 @@
-/** Delayed messages, the messages with a key and those of a lite topic, beyond their first page in a browser. */
+/** Delayed messages, the messages with a key and the messages of a lite topic, beyond their first page in a browser. */
 import '../../support/background-errors.js'
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'

@@ -53,7 +53,10 @@ export class PickyConsumer {
   }
 }
 
-/** Creates a topic with one queue, and publishes these bodies. Each is its own key, and `bad:a` has the ordering key `a`. */
+/**
+ * Creates a topic with one queue, and publishes these bodies. Each is its own key, and `bad:a` has the ordering key
+ * `a`.
+ */
 export async function fillQueue(admin: Admin, topic: string, bodies: readonly string[]): Promise<MessageExt[]> {
   await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
   await until('the topic has a route', () => admin.topics.route(topic))

@@ -8,7 +8,7 @@ import { until } from '../until.js'
 
 export type PlainMasters = Awaited<ReturnType<typeof startPlainMasters>>
 
-/** @param credentials those of their administrator, if they are to have users */
+/** @param credentials for their administrator, if they are to have users */
 export async function startPlainMasters(credentials?: { accessKey: string; secretKey: string }) {
   await using stack = new AsyncDisposableStack()
   const nameServer = await NameServer.start({ port: 0 })

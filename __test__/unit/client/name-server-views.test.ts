@@ -4,7 +4,9 @@ import { NameServerViews } from '../../../ts/client/name-server-views.js'
 import type { Remoting } from '../../../ts/client/remoting.js'
 import { timers } from '../../../ts/timers.js'
 
-/** Name servers that behave as they are named, or else list a broker for each letter of their name. A capital has left. */
+/**
+ * Name servers that behave as they are named, or else list a broker for each letter of their name. A capital has left.
+ */
 function setUp(...all: string[]) {
   const asked: string[] = []
   async function invoke(address: string) {

@@ -42,7 +42,9 @@ export interface Change {
   readonly isOfUsers?: boolean
   /** Has to be safe to repeat. `fields` belong into the header of a request that a keeper may get. */
   toMaster(master: BrokerAt, fields: object, isRepeat: boolean): Promise<RemotingCommand | void>
-  /** Whether a broker has refused the change only because an earlier call, which failed elsewhere, has made it there. */
+  /**
+   * Whether a broker has refused the change only because an earlier call, which failed elsewhere, has made it there.
+   */
   readonly wasMade?: ((broker: BrokerAt, refusal: Error) => Promise<boolean>) | undefined
   /** For a replica that does not copy the change. It may be a master. */
   toReplica(replica: Replica): Promise<unknown>

@@ -213,7 +213,8 @@ export class ReplicaAdmin {
 
   /**
    * Makes the controller forget a replica whose data is gone for good. If it was the last eligible replica, another is elected,
-   * and the messages that the new master lacks are lost. With the last replica of an absent broker, it retires that broker.
+   * and the messages that the new master lacks are lost. With the last replica of an absent broker, it retires that
+   * broker.
    *
    * @throws BrokerError if the replica is alive or unknown
    */

@@ -94,8 +94,8 @@ export class OffsetAdmin {
    * Apache's 5.x brokers pass it to running members in the response to their next pull, which can take 15 seconds.
    * A broadcasting group can be reset only while its members are running, because they keep the offsets.
    *
-   * On this package's broker, a reset to `end` also drops the jobs that the group has popped and not finished, with their
-   * retries. All other retries and jobs in flight stay; {@link resetEffect} counts them.
+   * On this package's broker, a reset to `end` also drops the jobs that the group has popped and not finished, with
+   * their retries. All other retries and jobs in flight stay; {@link resetEffect} counts them.
    *
    * @param to a time for the first message stored at or after it, `begin` for the oldest message, or `end` for new messages only
    * @returns the new offset in each queue; for a lite group, the sum over its lite topics on each broker

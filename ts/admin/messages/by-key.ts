@@ -30,7 +30,7 @@ export type KeyMatches = MessageExt[] & {
   readonly hasMore?: true
 }
 
-/** What a message is sorted by among those of all brokers. */
+/** What a message is sorted by among the messages of all brokers. */
 export type StoredAt = Pick<MessageExt, 'storeTimestamp' | 'brokerName' | 'commitLogOffset'>
 
 const DEFAULT_MAX = 32

@@ -1,4 +1,6 @@
-/** Makes a dead letter of the message at which an orderly group is stuck. Whoever retries the message has to do that. */
+/**
+ * Makes a dead letter of the message at which an orderly group is stuck. Whoever retries the message has to do that.
+ */
 import type { GiveUpOutcome } from '../../client/blocking.js'
 import { GIVE_UP_FIELD, GIVE_UP_WAIT_MS } from '../../client/blocking.js'
 import { InvalidArgumentError, NotSupportedError } from '../../errors.js'

@@ -82,7 +82,11 @@ export class MessageAdmin {
     this.#clients = clients
   }
 
-  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. @throws RouteError if a master that is down may have it */
+  /**
+   * Finds a message by `msgId` or `offsetMsgId`; undefined if there is none.
+   *
+   * @throws RouteError if a master that is down may have it
+   */
   async find<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     id: string,
@@ -102,7 +106,8 @@ export class MessageAdmin {
    * the list, it has `hasMore`.
    *
    * @throws InvalidArgumentError if the key has a space, or an option is invalid
-   * @throws NotSupportedError if Apache's broker has stored 64 or more of them within a second, and `max` reaches past those
+   * @throws NotSupportedError if Apache's broker has stored 64 or more of them within a second, and `max` reaches past
+   *   those
    * @throws BrokerError while a broker's key index is too far behind its log, as during a rebuild; RouteError if the
    *   topic does not exist or a master is down
    */
@@ -189,7 +194,8 @@ export class MessageAdmin {
    * Apache's broker does not report acknowledgements, so there a message that was popped is `unknown`.
    *
    * @throws InvalidArgumentError if the lookup or an option is invalid, RouteError if the topic does not exist or a master is down
-   * @throws InvalidArgumentError without `max`, if more than 1,000 messages have the key; NotSupportedError as {@link findByKey}
+   * @throws InvalidArgumentError without `max`, if more than 1,000 messages have the key; NotSupportedError as
+   *   {@link findByKey}
    * @throws BrokerError without Get on the topic, or on the given `group`. Without `group`, a group that cannot be read is `unknown`
    */
   async status<Topic extends AnyTopic = AnyTopic>(
@@ -261,9 +267,9 @@ export class MessageAdmin {
   }
 
   /**
-   * Makes a dead letter of a message that blocks an orderly group, after which its queue or key goes on. No other message
-   * is skipped. `admin.groups.blocking()` lists such messages. A member that retries the message makes one last attempt
-   * first. If the group has no members, it has to be the group's next message in its queue.
+   * Makes a dead letter of a message that blocks an orderly group, after which its queue or key goes on. No other
+   * message is skipped. `admin.groups.blocking()` lists such messages. A member that retries the message makes one last
+   * attempt first. If the group has no members, it has to be the group's next message in its queue.
    *
    * @throws InvalidArgumentError if the message does not block the group; BrokerError (604) for that in an orderly pop
    * @throws NotSupportedError while the member with its queue is Apache's client or a release up to 0.9.0, or members

@@ -23,7 +23,7 @@ export interface Attendance {
   /** Without those that are retired, or known to lack the topic that was asked about. */
   readonly absent: AbsentBroker[]
   readonly retired: ReadonlySet<string>
-  /** Those of `absent` that only this client remembers. Their topics are unknown. */
+  /** The absent brokers that only this client remembers. Their topics are unknown. */
   readonly onlySeen: ReadonlySet<string>
 }
 

@@ -101,8 +101,8 @@ export class BrokerAdmin {
   }
 
   /**
-   * Goes on without an absent broker that is gone for good. If it registers again it counts again, and lacks the changes
-   * that were made meanwhile. Ordering keys still wait until it has been away for 35 seconds.
+   * Goes on without an absent broker that is gone for good. If it registers again it counts again, and lacks the
+   * changes that were made meanwhile. Ordering keys still wait until it has been away for 35 seconds.
    *
    * @throws InvalidArgumentError if it is registered, RouteError if no such broker is known
    */

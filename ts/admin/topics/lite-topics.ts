@@ -35,8 +35,8 @@ export interface LiteTopicListOptions extends AdminCallOptions {
   /** Reports the lag of this lite group only. @default every lite group of the parent */
   readonly group?: string | undefined
   /**
-   * Sorts by the largest lag of any group, instead of by name. A name whose lag changes between two pages may be on both
-   * or on neither.
+   * Sorts by the largest lag of any group, instead of by name. A name whose lag changes between two pages may be on
+   * both or on neither.
    * @default false
    */
   readonly byLag?: boolean | undefined

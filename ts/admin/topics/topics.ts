@@ -307,8 +307,9 @@ export class TopicAdmin {
   }
 
   /**
-   * Drops the messages that were stored before a time, consumed or not, on all brokers of a topic. If it fails, some brokers may
-   * have dropped theirs; repeat it. Delayed messages and retries are only counted, unless `includeWaiting` is set.
+   * Drops the messages that were stored before a time, consumed or not, on all brokers of a topic. If it fails, some
+   * brokers may have dropped theirs; repeat it. Delayed messages and retries are only counted, unless `includeWaiting`
+   * is set.
    *
    * @returns the messages that were dropped, or with `dryRun` those that would be
    * @throws RouteError if the topic does not exist, NotSupportedError if one of the brokers is Apache's; nothing is dropped
