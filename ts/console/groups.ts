@@ -74,7 +74,7 @@ export async function showGroup(
   const topics = [...queues.map(({ queue }) => queue), ...(members?.subscriptions ?? [])].map(({ topic }) => topic)
   const { times, values: lags } = monitor.history.curve(group)
   return {
-    state: stateOf(reported, finishedRate(group, snapshot, monitor.groups.get(group)?.trend[0])),
+    state: stateOf(reported, finishedRate(group, snapshot, monitor.groups.get(group)?.trend[0]), monitor.countsSkipped),
     ...(reported.limits && { limits: reported.limits }),
     problems: monitor.groups.get(group)?.problems ?? [],
     curve: { times, lags },

@@ -2,6 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
 import type { GroupLag } from '../admin/groups/lag.js'
 import { expiredOf, oldestAgeOf } from '../admin/groups/lag-figures.js'
+import { unlessRefused } from '../admin/requests/requests.js'
+import { isNativeBroker } from '../admin/servers/runtime-info.js'
 import { inPart } from '../admin/requests/roster.js'
 import { examineCluster } from '../doctor/cluster.js'
 import { problemsOf, unexamined } from '../doctor/finding.js'
@@ -48,6 +50,8 @@ export class Monitor {
   error: string | undefined
   /** The brokers that the figures of the last round lack. */
   absent: readonly string[] = []
+  /** Whether the brokers count what filters skip. Apache's do not. */
+  countsSkipped = false
   /** When the last round ended; undefined during the first one. */
   checkedAt: number | undefined
   readonly #admin: Admin
@@ -131,6 +135,12 @@ export class Monitor {
     let failure: string | undefined
     try {
       this.names = await this.#admin.groups.list({ signal })
+      const { requests } = this.#admin
+      const brokers = await requests.chosenForListing({ signal })
+      const runtimes = await Promise.all(
+        brokers.map(({ address }) => unlessRefused(requests.runtimeOf(address, { signal })))
+      )
+      this.countsSkipped = runtimes.every(runtime => runtime !== undefined && isNativeBroker(runtime))
       const visit = async (group: string, disabledAt: readonly string[]): Promise<void> => {
         const sample = await this.#sample(group, disabledAt, signal)
         this.groups.set(group, sample)
@@ -152,7 +162,7 @@ export class Monitor {
     const findings = await groupProblems(this.#admin, group, snapshot, { before, disabledAt })
     const problems = findings.map(finding => ({ ...finding, group }))
     return {
-      state: stateOf(snapshot.progress.reported, finishedRate(group, snapshot, trend[0])),
+      state: stateOf(snapshot.progress.reported, finishedRate(group, snapshot, trend[0]), this.countsSkipped),
       health: healthOf(group, snapshot, problems),
       problems,
       trend: [...trend, snapshot.progress].slice(-TREND_SAMPLES)
@@ -171,8 +181,12 @@ function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: r
 }
 
 /** The lag figures that the page shows. */
-export function stateOf({ queues, lag, inflight, skipped, broadcasting }: GroupLag, finishedTps: number): GroupState {
-  const figures = { consumeTps: finishedTps, skipped: skipped?.toNumber() ?? 0 }
+export function stateOf(
+  { queues, lag, inflight, skipped, broadcasting }: GroupLag,
+  finishedTps: number,
+  countsSkipped = false
+): GroupState {
+  const figures = { consumeTps: finishedTps, skipped: skipped?.toNumber() ?? (countsSkipped ? 0 : null) }
   if (broadcasting) return { lag: null, inflight: null, behindMs: null, expired: 0, ...figures }
   return {
     lag: lag.toNumber(),

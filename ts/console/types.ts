@@ -173,8 +173,8 @@ export interface GroupState {
   readonly behindMs: number | null
   /** Messages that retention deleted before the group consumed them. */
   readonly expired: number
-  /** Messages that its filter has passed over since the start of their broker. */
-  readonly skipped: number
+  /** Messages that its filter has passed over since the start of their broker. Null on Apache's. */
+  readonly skipped: number | null
 }
 
 /** What the checks of a group found. */

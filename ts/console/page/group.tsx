@@ -75,7 +75,7 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
               ['Fetched', total(data.state.inflight)],
               ['Oldest waiting', age(data.state.behindMs)],
               ...(data.state.expired > 0 ? [['Expired unconsumed', total(data.state.expired)] as const] : []),
-              ...(data.state.skipped > 0 ? [['Skipped by its filter', count(data.state.skipped)] as const] : []),
+              ...(data.state.skipped ? [['Skipped by its filter', count(data.state.skipped)] as const] : []),
               ...(data.limits === undefined ? [] : [['Limits per broker', limitsFact(data.limits)] as const]),
               ['Retries in back-off', delayedFact(data.delayedRetries)],
               ['Finished/s', rate(data.state.consumeTps)],
