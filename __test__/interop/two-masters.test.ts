@@ -186,7 +186,9 @@ describe("a producer on two masters of Apache's", () => {
     await using producer = await start()
     const places = await placesOfKeys(producer)
     await sick[Symbol.asyncDispose]()
-    await untilRouted(1)
+    // Apache's name server has forgotten it, so only a client that has seen it can say that it is missing.
+    await until('it has left', async () => (await admin.brokers.list()).length === 1, JVM_START)
+    await assert.rejects(admin.topics.stats(topic), /broker sick is absent/)
 
     // The failures of the first round make the producer read the route without that master.
     const expected = places.map(place => (isSick(place) ? 'failed' : place))

@@ -33,7 +33,8 @@ import { readDelayedRetries } from './retry-counts.js'
 import { readPages } from '../requests/pages.js'
 import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
-import { hasResponseCode, isChosen, orIfUnsupported } from '../requests/requests.js'
+import { hasResponseCode, isChosen, orIfUnsupported, unlessRefused } from '../requests/requests.js'
+import { isNativeBroker } from '../servers/runtime-info.js'
 import type { TopicAdmin } from '../topics/topics.js'
 import { deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
 import { IdleMap } from '../../client/idle-map.js'
@@ -176,13 +177,15 @@ export class GroupAdmin {
       brokers.map(({ address }) => finder?.find(group, address, options) ?? this.#find(group, address, options))
     )
     const hasGroup = present.some(each => each !== undefined)
-    // Also where it is missing, because only a deletion waits until the replicas have confirmed that. But the offsets
-    // that an earlier deletion has kept stay.
+    // The offsets that an earlier deletion has kept stay.
     const fields = { groupName: group, cleanOffset: hasGroup && options.offsets === true }
     await Promise.all(
-      brokers.map(broker =>
-        this.#requests.invokeMaster(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
-      )
+      brokers.map(async broker => {
+        // Ours may have made an earlier deletion that its replicas have not confirmed. Apache's would create the group.
+        const runtime = hasGroup ? undefined : await unlessRefused(this.#requests.runtimeOf(broker.address, options))
+        if (!hasGroup && !(runtime && isNativeBroker(runtime))) return
+        await this.#requests.invokeMaster(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
+      })
     )
     this.#seen.delete(group)
     const hadTopics = options.brokers === undefined && (await this.#deleteTopicsOf(group, options))
