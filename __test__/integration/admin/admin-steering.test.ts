@@ -167,7 +167,7 @@ describe('steering a cluster', () => {
     const answer = knows(['new', server.brokerAddress], ['failing', failing.address])
     await using nameServer = await FakeServer.start((request, socket) => void socket.write(answer(request)))
     await using lag = cli('lag', '-n', nameServer.address)
-    assert.equal(await lag.exited(), 0, lag.stderr)
+    assert.equal(await lag.exited(), 1, lag.stderr)
     assert.match(lag.stdout, /\nPartial +Partial +2 /)
     assert.match(lag.stderr, /^broker failing is omitted: /)
   })
