@@ -17,8 +17,7 @@ function setUp(...all: string[]) {
     const departedMasters = address.match(/[A-Z]/g)?.map(name => ({ brokerName: name.toLowerCase() }))
     return { code: 0, body: Buffer.from(JSON.stringify({ brokerAddrTable, departedMasters })) }
   }
-  // The class calls only `invoke`.
-  const views = new NameServerViews({ invoke } as unknown as Remoting)
+  const views = new NameServerViews({ invoke } as unknown as Remoting) // The class calls only `invoke`.
   const fullerThan = (address: string, timeoutMs = 20) => {
     views.refresh(all, timeoutMs)
     return views.findFuller(address, timeoutMs)

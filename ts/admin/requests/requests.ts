@@ -398,7 +398,7 @@ export class AdminRequests {
   async place(topic: string, options: AdminCallOptions): Promise<Placement> {
     const { instance } = this
     const limits = this.limits(options)
-    // In this order: a broker that returns in between is in the route, and our route tells of one that leaves.
+    // In this order: a broker that returns in between is in the route, and our route reports one that leaves.
     const [attendance, route] = await Promise.all([
       unlessRefused(this.attendance(options, topic)),
       instance.fetchRouteWithMasters(topic, limits)

@@ -43,7 +43,7 @@ interface Sighting {
 }
 
 /**
- * Remembers the brokers. Our name server tells of those that have left. Apache's cannot, and neither can ours after a
+ * Remembers the brokers. Our name server reports the ones that left. Apache's cannot, and neither can ours after a
  * restart, so a broker that this client has seen counts as absent for as long as producers keep its place.
  */
 export class Roster {

@@ -4,7 +4,7 @@ import type { BlockingMessages } from '../groups/blocking.js'
 import { blockedText } from '../groups/blocking.js'
 import type { Progress } from './types.js'
 
-/** @param known what the broker tells of the message */
+/** @param known the state that the broker reports */
 export function withBlocking(known: Progress, message: MessageExt, blocking: BlockingMessages): Progress {
   const { storedTopic, brokerName, queueId, queueOffset, orderingKey, reconsumeTimes } = message
   const inQueue = blocking.messages.filter(

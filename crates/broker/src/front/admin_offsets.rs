@@ -1,4 +1,5 @@
-//! What groups have consumed, for administrators: 43, 45, 222, 303, 308, 314, 343, 345, 21060 (`broker/processor/AdminBrokerProcessor.java`).
+//! What groups have consumed, for administrators: 43, 45, 222, 303, 308, 314, 343, 345, 21060
+//! (`broker/processor/AdminBrokerProcessor.java`).
 
 use std::collections::BTreeMap;
 
@@ -99,6 +100,7 @@ pub(super) fn reset_offset(Call { core, connection, request, .. }: Call<'_>) -> 
 }
 
 pub(super) fn count_retries(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let (group, topic) = (field(request, "consumerGroup")?, field(request, "topic")?);
+    let group = field(request, "consumerGroup")?;
+    let topic = field(request, "topic")?;
     succeed_with_json(request, out, &ops::admin::retry_count::count(core, group, topic)?)
 }

@@ -36,7 +36,8 @@ pub(super) fn query_message(mut call: Call<'_>) -> Handled {
         Some(TAG_TYPE) => IndexKey::Tag(&fields.key),
         _ => IndexKey::Key(&fields.key),
     };
-    let (times, before) = ((fields.begin_timestamp, fields.end_timestamp), before(request)?);
+    let times = (fields.begin_timestamp, fields.end_timestamp);
+    let before = before(request)?;
     let query = KeyQuery { key, max_count, times, before: before.unwrap_or(i64::MAX) };
     let Found { page, header } = query::by_key(core, &*channel, &fields.topic, &query)?;
     let write_fields = |frame: &mut FrameWriter<'_>| {

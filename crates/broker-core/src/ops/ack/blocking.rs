@@ -23,7 +23,8 @@ pub fn dead_letter(
     failure: Option<&str>,
 ) -> Result<Ticket, Refusal> {
     let refuse = |cause: &str| {
-        let (group, topic) = (excerpt(group), excerpt(topic));
+        let group = excerpt(group);
+        let topic = excerpt(topic);
         let remark =
             format!("offset {offset} of queue {queue_id} of topic {topic} does not block group {group}: {cause}");
         Refusal::new(response_code::ILLEGAL_OPERATION, remark)

@@ -100,10 +100,15 @@ fn skip_popped(core: &Core, group: &str, topic: &str) -> Result<Ticket, Refusal>
 
 /// Calls `then` when the resets so far would survive a restart and a failover.
 pub fn when_saved(core: &Arc<Core>, ticket: Ticket, then: Written) {
-    let (writer, confirm) = (Arc::downgrade(&core.writer), core.writer.confirming(then));
-    let await_log = move |saved: Result<(), Refusal>| match writer.upgrade().filter(|_| saved.is_ok()) {
-        Some(writer) => writer.acknowledge(ticket, WAITING_BYTES, confirm),
-        None => confirm(saved),
+    let writer = Arc::downgrade(&core.writer);
+    let confirm = core.writer.confirming(then);
+    let await_log = move |saved: Result<(), Refusal>| {
+        if saved.is_ok()
+            && let Some(writer) = writer.upgrade()
+        {
+            return writer.acknowledge(ticket, WAITING_BYTES, confirm);
+        }
+        confirm(saved);
     };
     follow_up(core, save_offsets, Box::new(await_log));
 }

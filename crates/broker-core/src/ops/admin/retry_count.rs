@@ -36,7 +36,7 @@ pub struct RetryCount {
     is_partial: bool,
 }
 
-/// Counts them. With the topic `%RETRY%<group>`, the delayed retries are those of all topics. Blocks.
+/// Counts a group's retries and popped messages. For `%RETRY%<group>`, `delayed` covers all its topics. Blocks.
 pub fn count(core: &Core, group: &str, topic: &str) -> Result<RetryCount, Refusal> {
     let mut count = RetryCount { drops_popped: reset_offset::is_by_broker(core, group), ..RetryCount::default() };
     count_popped(core, group, topic, &mut count)?;
@@ -45,7 +45,8 @@ pub fn count(core: &Core, group: &str, topic: &str) -> Result<RetryCount, Refusa
 }
 
 fn count_popped(core: &Core, group: &str, topic: &str, count: &mut RetryCount) -> Result<(), Refusal> {
-    let (Core { store, meta, groups, .. }, mut unfinished) = (core, 0);
+    let Core { store, meta, groups, .. } = core;
+    let mut unfinished = 0;
     let sources = |name: &str| {
         Vec::from_iter(store.queues_of(name).iter().map(|queue| SourceName::new(group, name, queue.queue_id())))
     };
@@ -64,7 +65,8 @@ fn count_popped(core: &Core, group: &str, topic: &str, count: &mut RetryCount) -
 }
 
 fn count_sent_back(core: &Core, group: &str, topic: &str, count: &mut RetryCount) -> Attempt {
-    let (store, retry_topic) = (&core.store, names::retry_topic(group));
+    let store = &core.store;
+    let retry_topic = names::retry_topic(group);
     let is_counted = |record: &MessageRecord<'_>| {
         let origin = Origin::of(record);
         [origin.topic(), origin.place].contains(&topic)
@@ -79,7 +81,8 @@ fn count_sent_back(core: &Core, group: &str, topic: &str, count: &mut RetryCount
     if topic == retry_topic {
         return Ok(());
     }
-    let (mut left, mut buffer) = (MAX_EXAMINED, Vec::new());
+    let mut left = MAX_EXAMINED;
+    let mut buffer = Vec::new();
     for queue_id in store.queues_of(&retry_topic).iter().map(|queue| queue.queue_id()) {
         let unread = core.meta.offsets.query(group, &retry_topic, queue_id).unwrap_or(0);
         let mut in_flight = core.groups.checkpoints.offsets_in_flight(&SourceName::new(group, &retry_topic, queue_id));

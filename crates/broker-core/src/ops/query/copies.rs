@@ -19,7 +19,8 @@ use crate::ops::spent;
 /// letters of them, delayed or not. The page has the newest of those `before` a position of the commit log.
 pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>, before: i64) -> Result<Page, Refusal> {
     let query = KeyQuery { key, max_count: usize::MAX, times: (0, i64::MAX), before };
-    let (mut positions, mut next_before) = (Vec::new(), 0);
+    let mut positions = Vec::new();
+    let mut next_before = 0;
     let delays = [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].map(str::to_owned);
     for name in delays.into_iter().chain(group.into_iter().flat_map(|group| failure_topics(core, topic, group))) {
         let (found, more_before) = look_up(core, &name, &query, |record| is_copy(record, topic, group))?;

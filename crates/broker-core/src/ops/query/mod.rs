@@ -86,7 +86,7 @@ pub(crate) fn look_up(
 ) -> Result<(QueryResult, i64), Refusal> {
     let found = core.store.query_before(before, topic, key, max_count, times, wanted).map_err(store_error)?;
     let is_full = found.physical_offsets.len() >= max_count.min(core.store.config().max_msgs_num_batch);
-    let next_before = found.physical_offsets.first().filter(|_| is_full).copied().unwrap_or(0);
+    let next_before = if is_full { found.physical_offsets.first().copied().unwrap_or(0) } else { 0 };
     Ok((found, next_before))
 }
 
