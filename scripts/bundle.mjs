@@ -217,7 +217,9 @@ function writeEntry(id) {
  * `require()` of an application's module that re-exports the package would return the package instead of that module.
  */
 function writeModuleEntry(id) {
-  write(id.replace(/\.js$/, '.mjs'), `export { ${namesOf(id).join(', ')} } from "./${posix.basename(id)}";\n`)
+  // The linkers of `node:vm`, such as Vitest's, give a CommonJS module only its enumerable names.
+  const names = namesOf(id).filter(name => name !== '__esModule')
+  write(id.replace(/\.js$/, '.mjs'), `export { ${names.join(', ')} } from "./${posix.basename(id)}";\n`)
 }
 
 const bundles = new Set([...modules.keys()].map(bundleOf))

@@ -52,8 +52,8 @@ interface Budget {
   readonly builtIns: readonly string[]
 }
 
-async function run(program: string): Promise<string> {
-  return (await promisify(execFile)(process.execPath, ['-e', program], { cwd: repositoryRoot() })).stdout
+async function run(program: string, ...flags: string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [...flags, '-e', program], { cwd: repositoryRoot() })).stdout
 }
 
 async function assertLoadsWithin(program: string, budget: Budget): Promise<Record<'files' | 'modules', string[]>> {
@@ -115,6 +115,22 @@ describe('loading the package', () => {
       writeFileSync(file, `export * from '${url}'\nexport const own = 'kept'`)
       assert.equal(await run(`console.log(require(${JSON.stringify(file)}).own)`), 'kept\n', entry)
     }
+  })
+
+  it("can be linked with `node:vm`, as by Vitest's pools vmThreads and vmForks", async () => {
+    const program = `
+      function load(file) {
+        if (file.endsWith('.mjs')) return new vm.SourceTextModule(fs.readFileSync(file, 'utf8'), { identifier: file })
+        const entries = Object.entries(require(file))
+        return new vm.SyntheticModule(entries.map(([name]) => name), function () {
+          for (const [name, value] of entries) this.setExport(name, value)
+        })
+      }
+      const entry = load(path.resolve('loader/index.mjs'))
+      entry.link((name, from) => load(path.join(from.identifier, '..', name)))
+        .then(() => entry.evaluate())
+        .then(() => console.log(typeof entry.namespace.Producer))`
+    assert.equal(await run(program, '--experimental-vm-modules'), 'function\n')
   })
 
   it('keeps one copy of each class if the module cache is cleared before a first use, as by Jest', async () => {
