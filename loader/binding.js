@@ -12,6 +12,10 @@ const BUNDLED =
   "webpack: externals: { 'rocketmq-native': 'commonjs rocketmq-native' }; " +
   "Next.js: serverExternalPackages: ['rocketmq-native']"
 
+const FORBIDDEN =
+  'rocketmq-native needs its native addon, which this process may not load. ' +
+  'With --permission, add --allow-addons, and leave out --no-addons'
+
 const DEVELOPMENT =
   'rocketmq-native runs on the development build, which is slower. `npm run build` makes the fully optimized one.'
 
@@ -29,6 +33,9 @@ function reasonsOf(error) {
 }
 
 const isMissing = reason => reason.startsWith('Cannot find module')
+
+/** Whether Node.js has refused to load an addon, at any of the locations. */
+const isForbidden = error => Boolean(error) && (error.code === 'ERR_DLOPEN_DISABLED' || isForbidden(error.cause))
 
 function explanation(reasons) {
   if (isBundled) return BUNDLED
@@ -60,6 +67,7 @@ function load() {
   try {
     return chosen ? module.require(chosen) : require('../native.js')
   } catch (cause) {
+    if (isForbidden(cause)) throw new Error(FORBIDDEN, { cause })
     const reasons = reasonsOf(cause)
     const isOnlyMissing = !isBundled && reasons.length > 0 && reasons.every(isMissing)
     const addon = isOnlyMissing ? developmentAddon() : undefined

@@ -46,8 +46,10 @@ function knownBridgeOrTunnel(name: string): boolean {
 }
 
 function isBridgeOrTunnel(name: string): boolean {
-  if (BRIDGE_OR_TUNNEL.test(name) || existsSync(`/sys/class/net/${name}/bridge`)) return true
+  if (BRIDGE_OR_TUNNEL.test(name)) return true
   try {
+    // Under `node --permission`, `existsSync()` throws too.
+    if (existsSync(`/sys/class/net/${name}/bridge`)) return true
     return (Number(readFileSync(`/sys/class/net/${name}/flags`, 'utf8')) & IFF_POINTOPOINT) !== 0
   } catch {
     return false

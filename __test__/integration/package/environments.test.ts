@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { after, it } from 'node:test'
+import { after, describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { startServer } from '../../../ts/index.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
 
@@ -50,4 +52,26 @@ it('runs on real time although fake timers were installed before the import', as
     require('node:test').mock.timers.enable()
     require('node:perf_hooks').performance.now = () => 0`
   assert.match(await node('', '-e', `${fakes}; ${PROGRAM}`), /^xxx/)
+})
+
+describe('under the permission model', () => {
+  const readable = [repositoryRoot(), directory.path, process.env['ROCKETMQ_TEST_ADDON'] ?? repositoryRoot()]
+  const flags = ['--permission', ...readable.map(path => `--allow-fs-read=${path}`)]
+  const entry = JSON.stringify(pathToFileURL(join(repositoryRoot(), 'loader', 'index.mjs')))
+
+  it('sends a message without a permission for /sys', async () => {
+    await using server = await startServer()
+    const program = `
+      import { Producer } from ${entry}
+      await using producer = new Producer({ namesrvAddr: '${server.nameServerAddress}', producerGroup: 'g' })
+      await producer.start()
+      console.log((await producer.send({ topic: 'T', body: 'x' }, 30_000)).sendStatus)`
+    const allowed = [...flags, '--allow-addons', '--allow-net']
+    assert.equal(await node('', ...allowed, '--input-type=module', '-e', program), 'SEND_OK\n')
+  })
+
+  it('names the flag that allows the addon', async () => {
+    const importing = node('', ...flags, '--input-type=module', '-e', `import ${entry}`)
+    await assert.rejects(importing, /Error: rocketmq-native needs its native addon.* add --allow-addons/)
+  })
 })
