@@ -109,7 +109,7 @@ export function parseTls(key: string, given: boolean | TlsOptions): TlsSettings 
 export function nativeTlsOf(input: TlsInput): NativeTls {
   const { ca, own, servername } = input
   const identity = own && ownCertificate(own.cert, own.key, input.passphrase)
-  const authorities = ca === undefined ? getCACertificates('default') : ca.flatMap(certificates)
+  const authorities = ca === undefined ? defaultAuthorities() : ca.flatMap(certificates)
   return {
     authorities: authorities.join('\n'),
     lenient: ca === undefined,
@@ -118,6 +118,15 @@ export function nativeTlsOf(input: TlsInput): NativeTls {
     verifyCertificate: input.rejectUnauthorized,
     verifyName: input.checkServerIdentity
   }
+}
+
+/** The CAs that Node.js trusts. With `--use-openssl-ca`, its list `default` leaves out OpenSSL's store. */
+function defaultAuthorities(): readonly string[] {
+  const listed = getCACertificates('default')
+  if (!/--use[-_]openssl[-_]ca\b/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return listed
+  // Any other list means that a later flag or `tls.setDefaultCACertificates()` has replaced that store.
+  const usesOpenSsl = listed.join() === getCACertificates('extra').join()
+  return usesOpenSsl ? [...getCACertificates('system'), ...listed] : listed
 }
 
 function sourceOf({ path, text }: Pem): string {

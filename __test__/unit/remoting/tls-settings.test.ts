@@ -19,6 +19,17 @@ function certificatesIn(settings: TlsSettings): number {
   return revealTls(settings).authorities.split('BEGIN CERTIFICATE').length - 1
 }
 
+/** Whether the default settings trust {@link CA} in a process with these variables and flags, after it has run `code`. */
+function trustsCa(variables: NodeJS.ProcessEnv, flags: readonly string[] = [], code = ''): boolean {
+  const module = join(__dirname, '../../../ts/remoting/tls-settings.js')
+  const script = `${code}
+    const { TlsSettings, revealTls } = require(${JSON.stringify(module)})
+    console.log(revealTls(new TlsSettings({})).authorities)`
+  const env = { ...process.env, ...variables }
+  const printed = execFileSync(process.execPath, [...flags, '-e', script], { env, encoding: 'utf8' })
+  return printed.includes(readFileSync(CA, 'utf8').split('\n')[1]!)
+}
+
 describe('TLS settings', () => {
   it('trust what Node.js trusts, verify everything and have no certificate unless told otherwise', () => {
     const settings = parseTls('tls', true)!
@@ -41,12 +52,17 @@ describe('TLS settings', () => {
   })
 
   it('trust NODE_EXTRA_CA_CERTS as well', () => {
-    const module = join(__dirname, '../../../ts/remoting/tls-settings.js')
-    const script = `const { TlsSettings, revealTls } = require(${JSON.stringify(module)})
-      console.log(revealTls(new TlsSettings({})).authorities)`
-    const env = { ...process.env, NODE_EXTRA_CA_CERTS: CA }
-    const printed = execFileSync(process.execPath, ['-e', script], { env, encoding: 'utf8' })
-    assert.ok(printed.includes(readFileSync(CA, 'utf8').split('\n')[1]!))
+    assert.ok(trustsCa({ NODE_EXTRA_CA_CERTS: CA }))
+  })
+
+  // Elsewhere, Node.js lists the store of the operating system in its place.
+  it("trust OpenSSL's store while Node.js does", { skip: process.platform !== 'linux' && 'it needs Linux' }, () => {
+    const store = { SSL_CERT_FILE: CA }
+    const replace = `tls.setDefaultCACertificates([tls.rootCertificates[0]])`
+    assert.ok(trustsCa(store, ['--use-openssl-ca']))
+    assert.ok(trustsCa({ ...store, NODE_OPTIONS: '--use-openssl-ca' }))
+    assert.ok(!trustsCa(store))
+    assert.ok(!trustsCa(store, ['--use-openssl-ca'], replace))
   })
 
   it('authorities come from files, texts and bytes, several in one', () => {
