@@ -63,6 +63,8 @@ export class RocketMQClient extends ClientProxy {
   #started: Promise<void> | undefined
   #closing: Promise<void> | undefined
   #isDispatching = false
+  /** A logger may emit its entries through this client. An entry for each lost event would then cause the next loss. */
+  #hasLoggedLoss = false
 
   static {
     startedProducer = client => client.#start().then(() => client.#producer)
@@ -140,7 +142,10 @@ export class RocketMQClient extends ClientProxy {
     return new Observable(subscriber => this.#dispatching(() => replies.subscribe(subscriber)))
   }
 
-  /** Sends an event, even if nothing subscribes to the result. In that case a failure is logged. */
+  /**
+   * Sends an event, even if nothing subscribes to the result. In that case a failure is logged, but only the first
+   * until the client has sent an event again.
+   */
   // oxlint-disable-next-line typescript/no-explicit-any -- the defaults of `ClientProxy`
   override emit<Result = any, Input = any, Pattern extends TypedPattern = TypedPattern>(
     pattern: AnyPattern<Pattern>,
@@ -149,16 +154,25 @@ export class RocketMQClient extends ClientProxy {
     const result = this.#dispatching(() => super.emit<Result>(pattern, data))
     let isObserved = false
     const emitting = lastValueFrom(result)
-      .catch((error: unknown) => {
-        const shown = JSON.stringify(typedPattern(pattern)?.toString() ?? pattern)
-        if (!isObserved) this.#log.error(`emitting ${shown}: ${toError(error).message}`)
-      })
+      .then(
+        () => void (this.#hasLoggedLoss = false),
+        (error: unknown) => {
+          if (!isObserved) this.#logLoss(pattern, error)
+        }
+      )
       .finally(() => this.#emitting.delete(emitting))
     this.#emitting.add(emitting)
     return defer(() => {
       isObserved = true
       return result
     })
+  }
+
+  #logLoss(pattern: unknown, error: unknown): void {
+    if (this.#hasLoggedLoss) return
+    this.#hasLoggedLoss = true
+    const shown = JSON.stringify(typedPattern(pattern)?.toString() ?? pattern)
+    this.#log.error(`emitting ${shown}: ${toError(error).message} (further losses are logged once an event was sent)`)
   }
 
   protected override normalizePattern(pattern: MsPattern): string {

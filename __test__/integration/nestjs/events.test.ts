@@ -412,4 +412,18 @@ describe('an event of NestJS', () => {
     assert.equal(scene.errors.length, 1)
     assert.match(scene.errors[0]!, /^emitting "forgotten\.\*": .*wildcard/)
   })
+
+  it('is not logged after another lost one, until an event was sent, so that a logger can emit its entries', async () => {
+    await using scene = await nestScene([])
+    scene.client.emit('first.*', 1)
+    scene.client.emit('second.*', 1)
+    await scene.client.close()
+    await lastValueFrom(scene.client.emit('order.paid', 1))
+    scene.client.emit('third.*', 1)
+    await scene.client.close()
+    assert.deepEqual(
+      scene.errors.map(line => line.split(':', 1)[0]),
+      ['emitting "first.*"', 'emitting "third.*"']
+    )
+  })
 })
