@@ -2,6 +2,7 @@ import { normalize } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { parseNameServerList } from '../client/name-server-source.js'
 import { meantNumber, meantWord } from '../options.js'
+import { parseTime, parseTimeOfDay } from '../time.js'
 
 /** Parsers of option values. */
 
@@ -113,43 +114,20 @@ export function timeLimit(text: string): number {
 }
 
 /**
- * Parses a time into milliseconds since the epoch: `now`, `10m` ago (s, m, h, d), `10:30` within the last 24 hours, an ISO 8601 or
- * mqadmin date (`2026-12-31#10:30:00:000` or `20261231103000`; local unless it has a zone), or the number itself.
+ * Parses a time into milliseconds since the epoch: `now`, `10m` ago, `10:30` within the last 24 hours, a date as
+ * {@link parseTime} takes it, or the number itself.
  */
 export function time(text: string, nowMs = Date.now()): number {
   if (text === 'now') return nowMs
   const agoMs = spanMs(text)
-  if (agoMs !== undefined) return nowMs - agoMs
-  // RocketMQ's yyyyMMddHHmmss. As milliseconds it would be centuries ahead, and a purge would select everything.
-  const compact = /^((?:19|20)\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)$/
-  if (compact.test(text)) return time(text.replace(compact, '$1-$2-$3T$4:$5:$6'), nowMs)
-  // Fewer digits are seconds, as `date +%s` prints them. As milliseconds they would move a group to 1970.
-  if (/^\d{12,16}$/.test(text)) return Number(text)
-  const clock = /^(\d{1,2}):(\d{2})(?::(\d{2}))?$/
-    .exec(text)
-    ?.slice(1)
-    .map(part => Number(part ?? 0))
-  const date = clock === undefined ? new Date(isoOf(text)) : new Date(nowMs)
-  if (clock !== undefined) date.setHours(clock[0]!, clock[1], clock[2], 0)
-  // A time later today means yesterday.
-  if (clock !== undefined && date.getTime() > nowMs) date.setDate(date.getDate() - 1)
-  const isRight = clock === undefined ? hasRealDay(text) : clock[0]! < 24 && clock[1]! < 60 && clock[2]! < 60
-  if (isRight && !Number.isNaN(date.getTime())) return date.getTime()
+  if (agoMs !== undefined) return Math.max(0, nowMs - agoMs)
+  // With fewer or more digits it is in another unit, such as the seconds of `date +%s`.
+  const ms = /^\d{12,13}$/.test(text) ? Number(text) : (parseTimeOfDay(text, nowMs) ?? parseTime(text))
+  if (ms !== undefined) return ms
   throw new InvalidArgumentError(
-    'It must be a time: now, 10m (ago), 10:30, 2026-12-31T10:30, or a Unix time in milliseconds.'
+    'It must be a time: now, 10m (ago), 10:30, 2026-12-31T10:30, 2026-12-31T10:30+08:00, or a Unix time in ' +
+      'milliseconds. Give an offset instead of a zone such as CST, and for an hour that summer time skips or repeats.'
   )
-}
-
-/** `Date` takes 31 February for a day in March. */
-function hasRealDay(text: string): boolean {
-  const [, year, month, day = '1'] = /^(\d{4})-(\d+)(?:-(\d+))?/.exec(text) ?? []
-  return new Date(Number(year), Number(month) - 1, Number(day)).getDate() === Number(day)
-}
-
-/** `Date` reads a date without a time as UTC; users mean local time. */
-function isoOf(text: string): string {
-  const iso = text.replace(/#(\d\d:\d\d:\d\d):(\d{3})$/, 'T$1.$2')
-  return /^\d{4}-\d\d-\d\d$/.test(iso) ? `${iso}T00:00` : iso
 }
 
 /** Hosts, with or without ports, separated by commas or semicolons. */

@@ -2,6 +2,7 @@ import type Long from 'long'
 import { ClientErrorCode, InvalidArgumentError, RouteError, quoted } from '../errors.js'
 import { MessageQueue, compareMessageQueues } from '../message/message-queue.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
+import { type TimeLike, epochMs } from '../time.js'
 import { timers } from '../timers.js'
 import type { ClientInstance } from './client-instance.js'
 
@@ -16,10 +17,10 @@ import type { ClientInstance } from './client-instance.js'
 export async function searchOffset(
   instance: ClientInstance,
   queue: MessageQueue,
-  time: Date | number,
+  time: TimeLike,
   signal: AbortSignal | undefined
 ): Promise<Long> {
-  const timestampMs = toTimestamp(time)
+  const timestampMs = epochMs('the time', time)
   const address = await instance.masterAddress(queue)
   return instance.brokerApi.searchOffset(address, queue, timestampMs, instance.waitOptions(signal))
 }
@@ -102,13 +103,6 @@ export async function fetchSubscribeQueues(
   throw new RouteError(`topic ${topic} has no readable queues, or the name servers do not know it yet`, {
     clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
   })
-}
-
-/** A time in milliseconds since 1970. @throws InvalidArgumentError if the time is not valid */
-export function toTimestamp(time: Date | number): number {
-  const timestampMs = Number(time)
-  if (Number.isSafeInteger(timestampMs)) return timestampMs
-  throw new InvalidArgumentError(`the time must be a Date or whole milliseconds, not ${quoted(time)}`)
 }
 
 /** @throws InvalidArgumentError if the argument is not a queue */

@@ -1,20 +1,14 @@
 import type Long from 'long'
 import { checkedSignal } from '../abort-listeners.js'
 import { queueWithNamespace, queueWithoutNamespace, wrapNamespace } from '../client/namespace.js'
-import {
-  checkQueue,
-  fetchSubscribeQueues,
-  maxOffset,
-  minOffset,
-  searchOffset,
-  toTimestamp
-} from '../client/queue-queries.js'
+import { checkQueue, fetchSubscribeQueues, maxOffset, minOffset, searchOffset } from '../client/queue-queries.js'
 import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkTopic } from '../client/validators.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { AnyTopic, NameOr } from '../message/typed-topic.js'
 import { nameOf } from '../message/typed-topic.js'
+import { type TimeLike, epochMs } from '../time.js'
 import type { PushConsumerConfig } from './config/options.js'
 import { GroupConsumer } from './member/group-consumer.js'
 import type { GroupMember } from './member/group-member.js'
@@ -25,9 +19,9 @@ export interface QueryMessageOptions {
   /** Returns only the newest this many of each broker. @default 32 */
   readonly maxNum?: number
   /** Only messages that were stored at this time or later. @default no limit */
-  readonly begin?: Date | number
+  readonly begin?: TimeLike
   /** Only messages that were stored at this time or earlier. @default no limit */
-  readonly end?: Date | number
+  readonly end?: TimeLike
   readonly signal?: AbortSignal
 }
 
@@ -56,7 +50,7 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
   }
 
   /** Returns the first offset of a queue that was stored at or after a time. @throws as {@link maxOffset} */
-  async searchOffset(mq: MessageQueue, time: Date | number, options: { signal?: AbortSignal } = {}): Promise<Long> {
+  async searchOffset(mq: MessageQueue, time: TimeLike, options: { signal?: AbortSignal } = {}): Promise<Long> {
     return searchOffset(this.running().instance, this.#onWire(mq), time, options.signal)
   }
 
@@ -108,7 +102,7 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
   ): Promise<MessageExt[]> {
     const { instance, config } = this.running()
     const { maxNum = 32, begin = 0, end = Number.MAX_SAFE_INTEGER, signal } = options
-    const query = { key, maxNum, beginTimestamp: toTimestamp(begin), endTimestamp: toTimestamp(end) }
+    const query = { key, maxNum, beginTimestamp: epochMs('begin', begin), endTimestamp: epochMs('end', end) }
     const found = await findMessagesByKey(
       instance,
       wrapNamespace(config.namespace, nameOf(topic)),

@@ -6,6 +6,7 @@ import { FollowReader } from '../consumer/follow/reader.js'
 import { MessagesExpiredError } from '../consumer/queues/expired-error.js'
 import { MessagesDamagedError } from '../client/damaged-error.js'
 import type { ErrorReporter } from '../diagnostics.js'
+import { parseExactTime } from '../time.js'
 import type { Call, Route } from './call.js'
 import { COMMON_HEADERS, STALL_MS } from './call.js'
 import { logIn } from './login.js'
@@ -97,11 +98,8 @@ async function stream(call: Call): Promise<void> {
 function startOf(from: string | undefined): string | Date | undefined {
   if (!from?.includes(':')) return from
   // Without a zone, two gateways could disagree.
-  const time = /^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(from) ? Date.parse(from) : NaN
-  // `Date.parse()` turns February 31 into a day of March.
-  const day = from.slice(0, 10)
-  if (Number.isNaN(time) || !new Date(day).toISOString().startsWith(day))
-    throw invalid('a time in from must be like 2027-01-31T12:00:00Z')
+  const time = parseExactTime(from)
+  if (time === undefined) throw invalid('a time in from must be like 2027-01-31T12:00:00Z')
   return new Date(time)
 }
 

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { NativeClock } from '../native.js'
+import { type TimeLike, epochMs } from '../time.js'
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|[smhd])\s*)+$/
@@ -19,14 +20,8 @@ export class VirtualClock {
   readonly native: NativeClock
 
   /** @param start the initial time; by default, now */
-  constructor(start: Date | number = Date.now()) {
-    const startMs = Number(start)
-    if (!Number.isSafeInteger(startMs) || startMs < 0) {
-      throw new InvalidArgumentError(
-        `a clock starts at a Date, or at whole milliseconds since 1970, not ${quoted(start)}`
-      )
-    }
-    this.native = new NativeClock(startMs)
+  constructor(start: TimeLike = Date.now()) {
+    this.native = new NativeClock(epochMs('the start of a clock', start))
   }
 
   /** The current virtual time. */

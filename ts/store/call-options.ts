@@ -3,8 +3,8 @@ import type Long from 'long'
 import { checkedSignal } from '../abort-listeners.js'
 import { type LongLike, toLong } from '../message/record.js'
 import { bool, checkOptionNames, custom, readOptions } from '../options.js'
-import { isDate } from '../realm.js'
-import { checkObject, refuse, tagsOf, timeOf } from './arguments.js'
+import { type ExactTime, epochMs, isTimeObject } from '../time.js'
+import { checkObject, refuse, tagsOf } from './arguments.js'
 import type { GetRequest, PutOptions, QueryRequest, Range } from './types.js'
 
 /** For the calls that are too frequent for {@link readOptions}, and check their values themselves. */
@@ -26,8 +26,8 @@ const QUERY: Names<QueryRequest> = {
 export type Place = Long | number
 
 const RANGE = {
-  from: custom<Place | undefined, LongLike | Date>(undefined, placeOf),
-  to: custom<Place | undefined, LongLike | Date>(undefined, placeOf),
+  from: custom<Place | undefined, LongLike | Date | ExactTime>(undefined, placeOf),
+  to: custom<Place | undefined, LongLike | Date | ExactTime>(undefined, placeOf),
   tags: custom<readonly string[] | undefined, string | readonly string[]>(undefined, (_, given) => tagsOf(given)),
   follow: bool(false),
   signal: custom<AbortSignal | undefined>(undefined, (_, given) => checkedSignal(given))
@@ -52,8 +52,8 @@ export function readRange(call: string, range: Range): CheckedRange {
   return checked
 }
 
-export function placeOf(what: string, given: LongLike | Date): Place {
-  return typeof given === 'object' && isDate(given) ? timeOf(what, given) : toLong(what, given)
+export function placeOf(what: string, given: LongLike | Date | ExactTime): Place {
+  return isTimeObject(given) ? epochMs(what, given) : toLong(what, given)
 }
 
 /** An offset of a queue, which is never negative. */

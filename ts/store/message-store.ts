@@ -9,7 +9,8 @@ import { type LongLike, toLong } from '../message/record.js'
 import { type AnyTopic, type NameOr, type TopicDefinition, nameOf } from '../message/typed-topic.js'
 import { type NativeLock, type NativeMessageStore, type NativeStoredQueue, openMessageStore } from '../native.js'
 import { readOptions } from '../options.js'
-import { checkQueue, checkText, checkWellFormed, limit, refuse, tagsOf, timeOf } from './arguments.js'
+import { type TimeLike, epochMs } from '../time.js'
+import { checkQueue, checkText, checkWellFormed, limit, refuse, tagsOf } from './arguments.js'
 import { checkGetRequest, checkQueryRequest, expectedOffsetOf, offsetOf, placeOf, readRange } from './call-options.js'
 import { filesUnder } from './files.js'
 import { FlushWaiter } from './flush-waiter.js'
@@ -368,8 +369,8 @@ export class MessageStore {
       topic,
       key,
       limit('maxCount', count + 1),
-      timeOf('begin', begin),
-      timeOf('end', end),
+      epochMs('begin', begin),
+      epochMs('end', end),
       before
     )
     const found = this.#read((slab, at, nextSlab) =>
@@ -384,14 +385,9 @@ export class MessageStore {
    *
    * @throws InvalidArgumentError if the queue, the time or the boundary is invalid
    */
-  offsetByTime(
-    topic: string | AnyTopic,
-    queueId: number,
-    time: Date | number,
-    boundary: 'lower' | 'upper' = 'lower'
-  ): Long {
+  offsetByTime(topic: string | AnyTopic, queueId: number, time: TimeLike, boundary: 'lower' | 'upper' = 'lower'): Long {
     this.#open()
-    const timestampMs = timeOf('time', time)
+    const timestampMs = epochMs('time', time)
     if (boundary !== 'lower' && boundary !== 'upper') refuse('boundary', "'lower' or 'upper'", boundary)
     const number = this.#find(nameOf(topic), queueId)
     if (number === NO_TOPIC) return Long.ZERO

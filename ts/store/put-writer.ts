@@ -1,7 +1,8 @@
 import Long from 'long'
 import { toLong } from '../message/record.js'
 import { writeText } from '../message/repeated-text.js'
-import { int32, refuse } from './arguments.js'
+import { epochMs } from '../time.js'
+import { int32 } from './arguments.js'
 import { hostBytes, type Host } from './host.js'
 import { MAX_UNIT_BYTES, PutContent } from './put-content.js'
 import { PutResult } from './results.js'
@@ -104,7 +105,7 @@ export class PutWriter {
         : toLong('preparedTransactionOffset', preparedTransactionOffset)
     view.setInt32(start + 24, prepared.low, true)
     view.setInt32(start + 28, prepared.high, true)
-    view.setFloat64(start + 36, bornTimestamp === undefined ? nowMs : time('bornTimestamp', bornTimestamp), true)
+    view.setFloat64(start + 36, bornTimestamp === undefined ? nowMs : epochMs('bornTimestamp', bornTimestamp), true)
   }
 
   /** Each of these writes at a position, and returns the position after it. */
@@ -137,9 +138,4 @@ export class PutWriter {
     this.#view = new DataView(this.#buffer.buffer)
     this.#numbers = new Int32Array(this.#buffer.buffer)
   }
-}
-
-function time(what: string, value: number): number {
-  if (!Number.isSafeInteger(value)) refuse(what, 'milliseconds since 1970', value)
-  return value
 }

@@ -4,6 +4,7 @@ import type { MessageExt } from '../message/message-ext.js'
 import type { LongLike } from '../message/record.js'
 import type { MessageBody } from '../message/serializer.js'
 import type { AnyTopic, GivenTopic, NameOr, TopicMessage, TopicMessageInit } from '../message/typed-topic.js'
+import type { ExactTime, TimeLike } from '../time.js'
 
 /** A message to store: a message to send, and the fields that a producer or broker would set. */
 export interface StoreMessage extends StoreFields {
@@ -97,7 +98,7 @@ export interface GetRequest<Topic extends AnyTopic = AnyTopic> {
   /** @default 0 */
   readonly queueId?: number | undefined
   /** The offset of the first message, or a time at or after which it was stored. */
-  readonly offset: LongLike | Date
+  readonly offset: LongLike | Date | ExactTime
   /** Maximum number of messages. @default 32 */
   readonly maxCount?: number | undefined
   /** Maximum bytes of stored records. At least one message is returned. @default 262144 */
@@ -127,9 +128,9 @@ export interface QueryRequest<Topic extends AnyTopic = AnyTopic> {
   /** Maximum number of messages; the newest are returned. @default 32 */
   readonly maxCount?: number | undefined
   /** Only messages that were stored at this time or later, in milliseconds since 1970. @default 0 */
-  readonly begin?: Date | number | undefined
+  readonly begin?: TimeLike | undefined
   /** Only messages that were stored at this time or earlier, in milliseconds since 1970. @default no end */
-  readonly end?: Date | number | undefined
+  readonly end?: TimeLike | undefined
   /**
    * Only messages before this offset of the commit log. For the next older page, pass the `commitLogOffset` of the
    * first message of a result. @default no limit
@@ -156,12 +157,12 @@ export interface QueryMessageResult<Stored = MessageExt> {
  */
 export interface Range {
   /** Where to begin. @default the oldest message */
-  readonly from?: LongLike | Date | undefined
+  readonly from?: LongLike | Date | ExactTime | undefined
   /**
    * The loop ends before the first message at or after this. With `follow` it must be an offset.
    * @default the end when the loop starts, unless it follows
    */
-  readonly to?: LongLike | Date | undefined
+  readonly to?: LongLike | Date | ExactTime | undefined
   /** Only messages with one of these tags: a list, or a text such as `A || B`. @default all messages */
   readonly tags?: string | readonly string[] | undefined
   /** Waits for new messages, until the signal fires or the store is closed. @default false */

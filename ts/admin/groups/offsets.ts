@@ -1,5 +1,5 @@
 import type Long from 'long'
-import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
+import { checkQueue } from '../../client/queue-queries.js'
 import { checkTopic } from '../../client/validators.js'
 import { InvalidArgumentError, NotSupportedError, RouteError, hasCause } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -7,6 +7,7 @@ import { compareMessageQueues, compareText } from '../../message/message-queue.j
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { type TimeLike, epochMs } from '../../time.js'
 import { inPart } from '../requests/roster.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import { ResponseBody } from '../requests/response-body.js'
@@ -59,8 +60,8 @@ export class OffsetAdmin {
   }
 
   /** The offset of the first message stored at or after a time. */
-  async search(queue: MessageQueue, time: Date | number, options: AdminCallOptions = {}): Promise<Long> {
-    const timestamp = toTimestamp(time)
+  async search(queue: MessageQueue, time: TimeLike, options: AdminCallOptions = {}): Promise<Long> {
+    const timestamp = epochMs('the time', time)
     const address = await this.#requests.masterAddress(checkQueue(queue), options)
     const { brokerApi } = this.#requests.instance
     const { offset, isExact } = await brokerApi.searchNearest(address, queue, timestamp, this.#requests.limits(options))
@@ -106,11 +107,11 @@ export class OffsetAdmin {
   async reset(
     group: string,
     topic: string,
-    to: Date | number | 'begin' | 'end',
+    to: TimeLike | 'begin' | 'end',
     options: AdminCallOptions = {}
   ): Promise<QueuePosition[]> {
     checkTopic(topic)
-    const timestamp = to === 'begin' ? 0 : to === 'end' ? END : toTimestamp(to)
+    const timestamp = to === 'begin' ? 0 : to === 'end' ? END : epochMs("a target other than 'begin' and 'end'", to)
     if (timestamp < 0 && to !== 'end') throw new InvalidArgumentError('the time must not be before 1970')
     const brokers = await this.#requests.mastersOf(topic, options)
     const members = await readMembers(this.#requests, brokers, group, options).catch((error: unknown) => {
@@ -137,7 +138,7 @@ export class OffsetAdmin {
   async previewReset(
     group: string,
     topic: string,
-    to: Date | number | 'begin' | 'end',
+    to: TimeLike | 'begin' | 'end',
     options: AdminCallOptions = {}
   ): Promise<OffsetMove[]> {
     const lag = await this.#groups.lag(group, { ...options, topic })
@@ -160,7 +161,7 @@ export class OffsetAdmin {
   async resetEffect(
     group: string,
     topic: string,
-    to: Date | number | 'begin' | 'end' | QueuePosition,
+    to: TimeLike | 'begin' | 'end' | QueuePosition,
     options: AdminCallOptions = {}
   ): Promise<ResetEffect> {
     const read = (): Promise<ResetEffect> => this.#effect(group, topic, to, options)
@@ -171,7 +172,7 @@ export class OffsetAdmin {
   async #effect(
     group: string,
     topic: string,
-    to: Date | number | 'begin' | 'end' | QueuePosition,
+    to: TimeLike | 'begin' | 'end' | QueuePosition,
     options: AdminCallOptions
   ): Promise<ResetEffect> {
     const lag = await this.#groups.lag(group, { ...options, topic })
@@ -272,7 +273,7 @@ export class OffsetAdmin {
       .sort((a, b) => compareText(a.clientId, b.clientId) || compareMessageQueues(a.queue, b.queue))
   }
 
-  async #targets(topic: string, to: Date | number | 'begin' | 'end', options: AdminCallOptions): Promise<Target[]> {
+  async #targets(topic: string, to: TimeLike | 'begin' | 'end', options: AdminCallOptions): Promise<Target[]> {
     const { queues } = await this.#topics.stats(topic, options)
     return Promise.all(
       queues.map(async ({ queue, minOffset, maxOffset }) => ({

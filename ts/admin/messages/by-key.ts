@@ -1,21 +1,21 @@
 /** Finds the messages of a topic in the key indexes of its brokers. */
 import type { KeyPage, KeyQuery } from '../../client/key-matches.js'
 import { keyMatches } from '../../client/key-matches.js'
-import { toTimestamp } from '../../client/queue-queries.js'
 import { checkKey, messagesIn } from '../../client/stored-messages.js'
 import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { compareText } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { type TimeLike, epochMs } from '../../time.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from '../requests/requests.js'
 import { hasResponseCode } from '../requests/requests.js'
 
 /** The time range of a lookup by key. */
 export interface KeyLookupOptions extends AdminCallOptions {
   /** Stored at or after this time. @default the oldest message */
-  readonly begin?: Date | number | undefined
+  readonly begin?: TimeLike | undefined
   /** Stored at or before this time. @default the newest message */
-  readonly end?: Date | number | undefined
+  readonly end?: TimeLike | undefined
 }
 
 /** The options of `messages.findByKey()`. */
@@ -103,7 +103,7 @@ export function compareStored(a: StoredAt, b: StoredAt): number {
 /** @param maxNum how many messages the caller expects to take from a broker */
 export function queryOf(key: string, maxNum: number, { begin, end }: KeyLookupOptions = {}): KeyQuery {
   checkKey(key)
-  const [beginTimestamp, endTimestamp] = [toTimestamp(begin ?? 0), toTimestamp(end ?? Number.MAX_SAFE_INTEGER)]
+  const [beginTimestamp, endTimestamp] = [epochMs('begin', begin ?? 0), epochMs('end', end ?? Infinity)]
   return { key, maxNum, beginTimestamp, endTimestamp }
 }
 

@@ -16,8 +16,6 @@ export interface PurgeFlags extends AdminCommandOptions {
   readonly includeWaiting?: true
 }
 
-const LAST_DATE_MS = Date.UTC(9999, 0)
-
 /** Adds the flags that `topics purge` and `dlq discard` share. */
 export function withPurgeFlags(command: Command): Command {
   return command
@@ -39,7 +37,7 @@ export async function confirmAndPurge(
   flags: PurgeFlags
 ): Promise<void> {
   const { before, dryRun = false, includeWaiting } = flags
-  const cutoff = before > LAST_DATE_MS ? `${before} ms` : localTime(before)
+  const cutoff = localTime(before)
   const text = (dropped: DroppedMessages): string =>
     `${messagesText(dropped, noun, owner)} stored before ${cutoff}${brokersText(dropped.brokers)}` +
     (includeWaiting && dropped.waiting ? `, with ${waitingText(dropped.waiting)}` : '')
@@ -81,7 +79,7 @@ export function inFlightText(count: number): string {
 
 /** The delayed messages and retries of a topic. Undefined if it has none, or a broker does not count them. */
 export async function waitingFor(admin: Admin, topic: string): Promise<WaitingCopies | undefined> {
-  return (await unlessRefused(admin.topics.purge(topic, { before: LAST_DATE_MS, dryRun: true })))?.waiting
+  return (await unlessRefused(admin.topics.purge(topic, { before: Infinity, dryRun: true })))?.waiting
 }
 
 /** Such as "3 messages of topic Orders (1 KiB, the oldest from …)". */

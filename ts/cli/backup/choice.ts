@@ -2,6 +2,7 @@
 import { InvalidArgumentError } from 'commander'
 import type { Catalog, ListedSnapshot } from '../../backup/catalog.js'
 import type { Period, Wish } from '../../backup/choose.js'
+import { parsePeriod } from '../../time.js'
 import { time } from '../arguments.js'
 import type { Terminal } from '../terminal.js'
 import { printWarning } from './progress.js'
@@ -20,15 +21,10 @@ const UNITS_MS: readonly (readonly [RegExp, number])[] = [
   [/(?:^|[T #])\d?\d:\d\d(?:Z| ?[+-]\d\d:?\d\d| UTC)?$/, 60_000]
 ]
 
-/** A month, a day or an hour. */
-const CALENDAR_PERIOD = /^(\d{4})-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d?))?)?$/
-/** For a day that does not exist, or an hour that summer time skips. */
-const NEVER: Period = { fromMs: Infinity, toMs: -Infinity }
-
 export function wishOf({ snapshot, broker }: ChoiceFlags): Wish {
   const text = snapshot?.trim()
   if (text === undefined || text === '') return { text: undefined, period: undefined, brokerName: broker }
-  return { text, period: calendarPeriod(text) ?? upToTime(text), brokerName: broker }
+  return { text, period: parsePeriod(text) ?? upToTime(text), brokerName: broker }
 }
 
 /** The newest complete snapshot that fits. @throws Error if there is none, or if its store would be a guess */
@@ -56,22 +52,6 @@ function printLastOfEachStore(terminal: Terminal, catalog: Catalog, brokerNames:
   const lasts = new Set(new Map(byPreference.map(row => [`${row.brokerName} ${row.store}`, row])).values())
   const shown = rows.filter(row => lasts.has(row))
   for (const line of snapshotTable(shown, terminal.stderr.columns || Infinity)) terminal.printError(line)
-}
-
-/** In local time, as the snapshots are listed; `undefined` if the text is none. */
-function calendarPeriod(text: string): Period | undefined {
-  const match = CALENDAR_PERIOD.exec(text)
-  if (match === null) return undefined
-  const parts = match.slice(1).filter(Boolean).map(Number)
-  const start = startOf(parts)
-  const actual = [start.getFullYear(), start.getMonth() + 1, start.getDate(), start.getHours()]
-  if (parts.some((part, index) => part !== actual[index])) return NEVER
-  const next = startOf([...parts.slice(0, -1), parts.at(-1)! + 1])
-  return { fromMs: start.getTime(), toMs: next.getTime() - 1 }
-}
-
-function startOf([year = 0, month = 1, day = 1, hour = 0]: readonly number[]): Date {
-  return new Date(year, month - 1, day, hour)
 }
 
 /** All times up to the last millisecond of this one; `undefined` if the text is none. */

@@ -2,12 +2,13 @@ import { join } from 'node:path'
 import { CLIENT_OPTIONS, impliedNamespace } from '../../client/client-config.js'
 import { ConsumeFromWhere, MessageModel } from '../../client/heartbeat.js'
 import { wrapNamespace } from '../../client/namespace.js'
-import { ConfigError, quoted } from '../../errors.js'
+import { ConfigError, quoted, toError } from '../../errors.js'
 import { homeDirectory } from '../../home-directory.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
 import { MAX_TIMER_MS, bool, custom, int, timeMs, oneOf, optionalFunction, readOptions, str } from '../../options.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { type TimeLike, epochMs, parseTime } from '../../time.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
 import type { StandardSchema } from '../../message/schema.js'
 import type { DeserializerOf, DeserializerOption } from './deserializer.js'
@@ -76,11 +77,11 @@ const OWN_OPTIONS = {
     ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET
   ),
   /**
-   * The start time for `'CONSUME_FROM_TIMESTAMP'`: a Date, milliseconds since the epoch, or Java's `yyyyMMddHHmmss` in
-   * local time.
+   * The start time for `'CONSUME_FROM_TIMESTAMP'`: a Date, a Temporal time, milliseconds since the epoch, or a text in
+   * ISO 8601 or Java's `yyyyMMddHHmmss`. A text without an offset is in local time.
    * @default 30 minutes before the consumer starts
    */
-  consumeTimestamp: custom<number | undefined, Date | number | string>(undefined, parseTime),
+  consumeTimestamp: custom<number | undefined, TimeLike | string>(undefined, timeOption),
   /** Assigns queues to the members of the group. @default `allocateMessageQueueAveragely` */
   allocateMessageQueueStrategy: custom<AllocateMessageQueueStrategy, AllocateMessageQueueStrategy>(
     allocateMessageQueueAveragely,
@@ -308,14 +309,15 @@ export function resolveGroupOptions<
   })
 }
 
-function parseTime(key: string, given: Date | number | string): number {
-  const parts = typeof given === 'string' ? /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)$/.exec(given) : null
-  const time =
-    parts === null
-      ? Number(typeof given === 'string' ? NaN : given)
-      : new Date(+parts[1]!, +parts[2]! - 1, +parts[3]!, +parts[4]!, +parts[5]!, +parts[6]!).getTime()
-  if (!Number.isFinite(time) || time < 0) {
-    throw new ConfigError(`option ${key} must be a Date, milliseconds or yyyyMMddHHmmss, not ${quoted(given)}`)
+function timeOption(key: string, given: TimeLike | string): number {
+  const time = typeof given === 'string' ? parseTime(given) : given
+  if (time === undefined) {
+    const forms = 'a Date, milliseconds, yyyyMMddHHmmss or a time such as 2027-01-31T10:30+08:00'
+    throw new ConfigError(`option ${key} must be ${forms}, not ${quoted(given)}`)
   }
-  return time
+  try {
+    return epochMs(`option ${key}`, time)
+  } catch (error) {
+    throw new ConfigError(toError(error).message)
+  }
 }

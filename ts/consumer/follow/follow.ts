@@ -6,8 +6,8 @@ import { checkLiteTopic } from '../../message/lite-topic.js'
 import { sentSoFar } from '../../message/message-id.js'
 import type { AnyTopic, ByTopic, GivenTopic, TagOf, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
+import { epochMs, isTimeObject } from '../../time.js'
 import { timers } from '../../timers.js'
-import { isDate } from 'node:util/types'
 import { readValue } from '../member/deserializing.js'
 import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
 import { Cursor } from './cursor.js'
@@ -102,11 +102,10 @@ export function readFollowing(options: Given): Following {
     throw new InvalidArgumentError(`${stream} cannot have a filter; skip its messages in the loop`)
   }
   const from = (Array.isArray(given) && given.length === 1 ? given[0] : given) ?? ''
-  const isCursor = !isDate(from) && from !== '' && from !== 'first' && from !== 'end'
+  const isCursor = !isTimeObject(from) && from !== '' && from !== 'first' && from !== 'end'
   const cursor = isCursor ? Cursor.parse(stream, from) : new Cursor(stream)
-  if (isDate(from)) cursor.sinceMs = Math.max(0, from.getTime())
+  if (isTimeObject(from)) cursor.sinceMs = epochMs('from', from)
   if (from === 'end') cursor.sinceMs = Date.now()
-  if (Number.isNaN(cursor.sinceMs)) throw new InvalidArgumentError('from is an invalid Date')
   return {
     config,
     topic,
@@ -114,7 +113,7 @@ export function readFollowing(options: Given): Following {
     liteTopic,
     filter: filter === undefined ? undefined : subscription,
     cursor,
-    notBeforeMs: isDate(from) ? cursor.sinceMs : 0,
+    notBeforeMs: isTimeObject(from) ? cursor.sinceMs : 0,
     beginning: from === 'end' ? { atMs: timers.now(), wasSent: sentSoFar() } : undefined,
     signal: checkedSignal(signal)
   }

@@ -1,5 +1,6 @@
 import type { CLIENT_OPTIONS } from '../../client/client-config.js'
 import type { OptionsInput } from '../../options.js'
+import type { ExactTime } from '../../time.js'
 import type { MessageSelector } from '../subscription/message-selector.js'
 import type { AnyTopic } from '../../message/typed-topic.js'
 import type { TagFilter } from '../subscription/defined-topics.js'
@@ -22,7 +23,7 @@ export interface FollowTarget {
    * missing or empty.
    * @default 'first'
    */
-  readonly from?: 'first' | 'end' | Date | (string & {}) | readonly string[] | null | undefined
+  readonly from?: 'first' | 'end' | Date | ExactTime | (string & {}) | readonly string[] | null | undefined
   /** Ends the loop, without an error. */
   readonly signal?: AbortSignal | undefined
 }

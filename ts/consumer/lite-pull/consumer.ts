@@ -13,8 +13,9 @@ import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import type { AnyTopic, GivenTopic, NameOr, TopicMessage } from '../../message/typed-topic.js'
 import { isDefinition, nameOf } from '../../message/typed-topic.js'
-import { isDate, isMap } from '../../realm.js'
+import { isMap } from '../../realm.js'
 import { MAX_TIMER_MS } from '../../options.js'
+import { type ExactTime, type TimeLike, isTimeObject } from '../../time.js'
 import { CATCH_UP_BATCH_SIZE, withPushDefaults } from '../config/options.js'
 import { GroupConsumer } from '../member/group-consumer.js'
 import type { GroupMember, SendBackOptions } from '../member/group-member.js'
@@ -322,12 +323,12 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * Moves the read position in an assigned queue, and discards its prefetched messages. With `autoCommit: false` the
    * group's offset does not change.
    *
-   * @param to an offset, or a Date for the first message stored at or after it
+   * @param to an offset, or a Date or Temporal time for the first message stored at or after it
    * @throws InvalidArgumentError if the offset is outside the queue
    * @throws ClientStateError if the queue is not assigned to this member, or the consumer is not running
    */
-  async seek(mq: MessageQueue, to: LongLike | Date): Promise<void> {
-    const offset = isDate(to) ? await this.offsetForTimestamp(mq, to) : toLong('the offset', to)
+  async seek(mq: MessageQueue, to: LongLike | Date | ExactTime): Promise<void> {
+    const offset = isTimeObject(to) ? await this.offsetForTimestamp(mq, to) : toLong('the offset', to)
     await seek(this.#membership.running(), this.#onWire(mq), (min, max) => {
       if (offset.gte(min) && offset.lte(max)) return offset
       throw new InvalidArgumentError(`offset ${offset} is not in ${mq.toString()}, which goes from ${min} to ${max}`)
@@ -345,7 +346,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   }
 
   /** Returns the first offset of a queue that was stored at or after a time. @throws as {@link committed} */
-  async offsetForTimestamp(mq: MessageQueue, time: Date | number): Promise<Long> {
+  async offsetForTimestamp(mq: MessageQueue, time: TimeLike): Promise<Long> {
     return searchOffset(this.#membership.running().instance, this.#onWire(mq), time, undefined)
   }
 
