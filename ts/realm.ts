@@ -40,6 +40,14 @@ export function isPromise(value: unknown): value is Promise<unknown> {
   return value instanceof Promise || types.isPromise(value)
 }
 
+/** Whether its content is in its fields. Read by its fields, a Map, a promise or a signal would seem to be empty. */
+export function isRecord(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return (
+    isPlainObject(value) || (!(Symbol.iterator in value) && Object.prototype.toString.call(value) === '[object Object]')
+  )
+}
+
 /** Whether it is an object literal or has no prototype, as opposed to an instance of a class. */
 export function isPlainObject(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { JsonLoss } from './json-losses.js'
 import { isOnlyAbsent } from './json-losses.js'
+import { parseJson } from './json.js'
 
 type Fields = Record<string | number, unknown>
 type Validate = (value: unknown) => { readonly value?: unknown; readonly issues?: unknown }
@@ -21,8 +22,8 @@ export function harmfulLoss(
 ): JsonLoss | undefined {
   const lost = losses.filter(loss => !isRestored(loss, partAt(loss.path, received)))
   if (lost.length === 0) return undefined
-  const intended = validate(withParts(JSON.parse(text), lost))
-  const isHarmless = intended.issues === undefined && agrees(received, validate(JSON.parse(text)).value, intended.value)
+  const intended = validate(withParts(parseJson(text), lost))
+  const isHarmless = intended.issues === undefined && agrees(received, validate(parseJson(text)).value, intended.value)
   if (isHarmless) return undefined
   return lost.find(({ path }) => partAt(path, received) !== undefined) ?? lost[0]
 }

@@ -9,8 +9,7 @@ const UNSUPPORTED_FIELDS: ReadonlyMap<string, string> = new Map([
 
 /** What to use instead of a field that a message ignores; `undefined` unless its name suggests that it should have an effect. */
 export function adviceFor(field: string): string | undefined {
-  if (/^de.?dup/i.test(field)) return 'to store a message only once, give it a string in deduplicationId'
-  return /^lite.?topic$/i.test(field) ? 'to send to a lite topic, name it in liteTopic' : UNSUPPORTED_FIELDS.get(field)
+  return UNSUPPORTED_FIELDS.get(field)
 }
 
 /** Brokers parse a priority as a signed 32-bit integer. */

@@ -1,16 +1,19 @@
 // The global is a getter, which every read of a body would call.
 import { Buffer } from 'node:buffer'
-import { type InspectOptions, inspect, types } from 'node:util'
+import { type InspectOptions, inspect } from 'node:util'
 import Long from 'long'
 import { ProtocolError } from '../errors.js'
+import { BufferOf, copyOf, withoutNeighbours } from './body-copies.js'
 import { type MessageFailure, decodeFailure, encodeFailure } from './failure.js'
 import { parsePriority } from './job-fields.js'
+import { parseJson } from './json.js'
 import { type PlainMessage, plainMessage } from './plain-message.js'
 import { MessageConst, decodeProperties, findProperty, isFindable } from './properties.js'
 import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
 import type { Parser } from './schema.js'
 import { type MessageSchedule, scheduleOf } from './schedule.js'
+import { RECEIVED } from './spread.js'
 import { MessageSysFlag } from './sys-flag.js'
 
 /** Metadata shared by all messages of one response. */
@@ -39,6 +42,9 @@ export interface ReceivedFrom {
 const MAGIC_V2 = 0xdaa320ab | 0
 const SYS_FLAG = 36
 const BORN_HOST = 48
+/** Their values are the lower 32 bits, which need no allocation. */
+const POSITION: unique symbol = Symbol('commitLogOffset')
+const BORN: unique symbol = Symbol('bornTimestamp')
 
 /**
  * A received or stored message. It is a view of the received buffer, and decodes its fields on access
@@ -47,14 +53,26 @@ const BORN_HOST = 48
  * The view keeps the whole buffer in memory, which it shares with the other messages of the same response. To retain a
  * message for long, keep its {@link MessageExt.clone} or its {@link MessageExt.body}.
  *
- * Its fields are getters, so a spread copies none of them. Spread {@link MessageExt.toObject} to forward it.
+ * Two messages are deeply equal if they are the same stored message. A spread of one can be sent, but its other fields
+ * are visible only in {@link MessageExt.toObject}.
  *
  * @example
  * ```ts
- * await producer.send({ ...received.toObject(), topic: 'Audit' }) // with its body, tags, keys and properties
+ * await producer.send({ ...received, topic: 'Audit', body: received.body }) // with its tags, keys and properties
  * ```
  */
 export class MessageExt {
+  // Deep comparisons and spreads see only own fields, so these identify the stored message.
+  /** The name of the broker that it came from. */
+  readonly brokerName: string
+  /** CRC-32 of the body as stored, without its highest bit. */
+  readonly bodyCRC: number
+  /** @internal */
+  readonly [POSITION]: number
+  /** @internal */
+  readonly [BORN]: number
+  /** @internal */
+  readonly [RECEIVED]: MessageExt | undefined
   readonly #buffer: Buffer
   readonly #view: DataView
   readonly #start: number
@@ -75,6 +93,11 @@ export class MessageExt {
    * @param view a view of the same bytes, for reading numbers; the messages of a response share one
    */
   constructor(buffer: Buffer, start: number, from: ReceivedFrom, view = viewOf(buffer)) {
+    this.brokerName = from.brokerName
+    this.bodyCRC = view.getInt32(start + 8)
+    this[POSITION] = view.getInt32(start + 32)
+    this[BORN] = view.getInt32(start + 44)
+    this[RECEIVED] = this
     this.#buffer = buffer
     this.#view = view
     this.#start = start
@@ -93,22 +116,17 @@ export class MessageExt {
   }
 
   /**
-   * Parses the body as JSON. The result is not validated against `T`.
+   * Parses the body as JSON. An integer beyond ±2^53 becomes a `bigint`. The result is not validated against `T`.
    *
    * @throws ProtocolError if the body is not JSON
    */
   json<T = unknown>(): T {
     try {
       const start = this.#bodyLengthAt + 4
-      return JSON.parse(this.#body?.toString() ?? this.#buffer.toString(undefined, start, start + this.bodyLength)) as T
+      return parseJson(this.#body?.toString() ?? this.#buffer.toString(undefined, start, start + this.bodyLength)) as T
     } catch (error) {
       throw new ProtocolError(`the body of message ${this.msgId} of topic ${this.topic} is not JSON`, { cause: error })
     }
-  }
-
-  /** CRC-32 of the body as stored, without its highest bit. */
-  get bodyCRC(): number {
-    return this.#view.getInt32(this.#start + 8)
   }
 
   /** The id of its queue. */
@@ -185,24 +203,18 @@ export class MessageExt {
     return new Long(this.#view.getInt32(this.#bodyLengthAt - 4), this.#view.getInt32(this.#bodyLengthAt - 8))
   }
 
-  /** The name of the broker that it came from. */
-  get brokerName(): string {
-    return this.#from.brokerName
-  }
-
   /** The length of the body, in bytes. */
   get bodyLength(): number {
     return this.#view.getInt32(this.#bodyLengthAt)
   }
 
   /**
-   * The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take its whole response
-   * along.
+   * The body. It stays valid for good. Keeping it, or posting it to a worker thread, takes at most 8 KiB or twice its
+   * size along.
    *
    * A body from a `MessageStore` is a view of a buffer of at most 64 KiB, which it shares with other messages, and
-   * which cannot be transferred. Keeping or posting the body takes that buffer along; `Buffer.from(body)` makes a copy
-   * that does not. A web stream of type `bytes` takes the whole buffer of a chunk away, so give it the body of
-   * {@link toObject}. A larger message has a buffer of its own.
+   * which cannot be transferred. Keeping or posting the body takes that buffer along, and a web stream of type `bytes`
+   * takes it away. The body of {@link toObject} shares nothing. A larger message has a buffer of its own.
    */
   get body(): Buffer {
     if (this.#body !== undefined) return this.#body
@@ -372,8 +384,8 @@ export class MessageExt {
   }
 
   /**
-   * Returns a plain object with a copy of the body. Use it with `...`, `postMessage()` and `structuredClone()`, which do not see the
-   * getters of a `MessageExt`.
+   * Returns a plain object with a copy of the body. Use it with `postMessage()` and `structuredClone()`, which do not
+   * see the getters of a `MessageExt`.
    *
    * @throws ProtocolError if the body could not be deserialized, with `whenUnreadable: 'fail'`
    */
@@ -502,34 +514,8 @@ export function viewRecords(
   return messages
 }
 
-/**
- * The constructor of a Buffer over a range of memory, as typed arrays' `subarray()` uses it. Buffer's own `subarray()`
- * takes three times as long, because it calls into the runtime to get the memory.
- */
-const BufferOf: new (memory: ArrayBufferLike, at: number, length: number) => Buffer = Reflect.get(
-  Buffer,
-  // Every constructor of typed arrays has it (ECMA-262); Node's types do not declare it for Buffer.
-  Symbol.species
-)
-
 function bufferOf(view: DataView, at: number, length: number): Buffer {
   return new BufferOf(view.buffer, view.byteOffset + at, length)
-}
-
-/**
- * A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of
- * that memory. A view of shared memory is always copied, because many of Node's APIs refuse it.
- */
-export function withoutNeighbours(view: Buffer): Buffer {
-  const memory = view.buffer
-  return 2 * view.length > memory.byteLength && !types.isSharedArrayBuffer(memory) ? view : copyOf(view)
-}
-
-function copyOf(view: Buffer): Buffer {
-  const copy = Buffer.allocUnsafe(view.length)
-  // `set()` would read shared memory byte by byte.
-  view.copy(copy)
-  return copy
 }
 
 /** Reads numbers in a third of the time of the Buffer's own methods. */

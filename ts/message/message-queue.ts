@@ -1,3 +1,5 @@
+import { InvalidArgumentError, quoted } from '../errors.js'
+
 /** One queue of a topic on one broker (`common/message/MessageQueue.java`). */
 export class MessageQueue {
   /** The topic. */
@@ -8,7 +10,14 @@ export class MessageQueue {
   readonly queueId: number
   #key: string | undefined
 
+  /** @throws InvalidArgumentError if an argument has another type */
   constructor(topic: string, brokerName: string, queueId: number) {
+    if (typeof topic !== 'string' || typeof brokerName !== 'string' || !Number.isInteger(queueId)) {
+      const given = [topic, brokerName, queueId].map(quoted).join(', ')
+      throw new InvalidArgumentError(
+        `new MessageQueue(topic, brokerName, queueId) takes two strings and an integer, not ${given}`
+      )
+    }
     this.topic = topic
     this.brokerName = brokerName
     this.queueId = queueId

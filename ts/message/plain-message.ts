@@ -1,11 +1,12 @@
 import type { MessageFailure } from './failure.js'
 import type { MessageExt } from './message-ext.js'
+import type { MessageInit } from './message.js'
 import { MessageConst, userProperties } from './properties.js'
 import type { MessageSchedule } from './schedule.js'
 
 /**
- * A received message as plain data; {@link MessageExt} describes the fields. A producer without a serializer can send it as a
- * new message. It has no `deduplicationId`, because the new message would then be dropped as a duplicate.
+ * A received message as plain data; {@link MessageExt} describes the fields. It has no
+ * `deduplicationId`, because a new message that is made of it would be dropped as a duplicate.
  */
 export interface PlainMessage<Value = unknown> {
   topic: string
@@ -31,18 +32,13 @@ export interface PlainMessage<Value = unknown> {
 
 /** See {@link MessageExt.toObject}. */
 export function plainMessage(message: MessageExt): PlainMessage {
-  const { topic, tags, keys, orderingKey, liteTopic, priority, flag } = message
   const { msgId, reconsumeTimes, failure, schedule, bornTimestamp, storeTimestamp } = message
   // Cloning a view copies all the memory behind it, so the body needs memory of its own, outside Buffer's pool too.
   const body = Buffer.allocUnsafeSlow(message.bodyLength)
   message.bodyView.copy(body)
-  const properties = userProperties(message.properties)
-  delete properties[MessageConst.DEDUPLICATION_ID]
-  delete properties[MessageConst.DEDUPLICATION]
-  const content = { topic, body, tags, keys, orderingKey, liteTopic, priority, flag, properties }
   const value: unknown = Reflect.get(message, 'value')
   return {
-    ...content,
+    ...plainContent(message, body),
     value,
     msgId,
     reconsumeTimes,
@@ -51,4 +47,16 @@ export function plainMessage(message: MessageExt): PlainMessage {
     storeTimestamp,
     ...(schedule && { schedule })
   }
+}
+
+/** The fields that a new message takes over from a received one. */
+export function plainContent(
+  message: MessageExt,
+  body: Buffer
+): Pick<PlainMessage, keyof MessageInit & keyof PlainMessage> {
+  const { topic, tags, keys, orderingKey, liteTopic, priority, flag } = message
+  const properties = userProperties(message.properties)
+  delete properties[MessageConst.DEDUPLICATION_ID]
+  delete properties[MessageConst.DEDUPLICATION]
+  return { topic, body, tags, keys, orderingKey, liteTopic, priority, flag, properties }
 }

@@ -1,11 +1,12 @@
 import { ConfigError, ProtocolError, toError } from '../errors.js'
 import { isPromise } from '../realm.js'
+import { withoutNeighbours } from './body-copies.js'
 import { harmfulLoss } from './harmful-losses.js'
 import { jsonLosses, lossError } from './json-losses.js'
+import { parseJson } from './json.js'
 import type { MessageExt } from './message-ext.js'
-import { withoutNeighbours } from './message-ext.js'
 import type { Deserializer, Serializer } from './serializer.js'
-import { readingText, textReaders, toJson } from './serializer.js'
+import { bodyJson, readingText, textReaders } from './serializer.js'
 
 /**
  * A validator that implements https://standardschema.dev, such as a zod, valibot or arktype schema. It must be synchronous.
@@ -91,7 +92,7 @@ function describeFailure({ name, message }: Error): string {
 export function schemaSerializer(schema: StandardSchema<unknown>): Serializer<unknown> & Deserializer<unknown> {
   const validate = validatorOf(schema)
   const parse = (text: string): unknown => {
-    const result = validate(JSON.parse(text))
+    const result = validate(parseJson(text))
     if (result.issues === undefined) return result.value
     throw new ProtocolError(result.issues.map(describeIssue).join('; '))
   }
@@ -106,7 +107,7 @@ export function schemaSerializer(schema: StandardSchema<unknown>): Serializer<un
   }
   return {
     serialize(body) {
-      const text = toJson(body)
+      const text = bodyJson(body)
       let received: unknown
       // Validates what consumers will see: JSON turns a Date into a string, and NaN into null.
       try {
@@ -150,8 +151,9 @@ function rethrowFromZod(schema: object, value: unknown): void {
 
 function changedByJson({ message }: Error): Error {
   return new ProtocolError(
-    `${message}; the body fits the schema, but it travels as JSON, in which a Date is a string: use a schema that ` +
-      'accepts the JSON form, such as z.coerce.date()'
+    `${message}; the body fits the schema, but it travels as JSON, in which a Date is a string and the size of an ` +
+      'integer decides between number and bigint: use a schema that accepts the JSON form, such as z.coerce.date() or ' +
+      'z.coerce.bigint()'
   )
 }
 

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { isArrayBuffer } from '../realm.js'
 import { isOnlyAbsent, jsonLosses, lossError } from './json-losses.js'
+import { parseJson, toJson } from './json.js'
 
 /** A message body: a string, which is encoded as UTF-8, or bytes. */
 export type MessageBody = string | ArrayBufferView | ArrayBuffer
@@ -20,7 +21,8 @@ export interface Deserializer<T> {
 
 /**
  * Returns a JSON serializer and deserializer. It does not validate values against `T`; pass a Standard Schema for that.
- * It refuses a value that JSON would lose, such as NaN, an invalid Date or a Map.
+ * It refuses a value that JSON would lose, such as NaN, an invalid Date or a Map. A `bigint` is written as an
+ * integer, and an integer beyond ±2^53 is read as a `bigint`.
  *
  * ```ts
  * const producer = new Producer({ producerGroup: 'shop', serializer: jsonSerializer<Order>() })
@@ -28,7 +30,7 @@ export interface Deserializer<T> {
  * ```
  */
 export function jsonSerializer<T>(): Serializer<T> & Deserializer<T> {
-  return { serialize: toLosslessJson, deserialize: readingText(text => JSON.parse(text) as T) }
+  return { serialize: toLosslessJson, deserialize: readingText(text => parseJson(text) as T) }
 }
 
 /** The methods `deserialize` that neither keep nor change a body, so that they need no copy of it. */
@@ -42,16 +44,19 @@ export function readingText<T>(read: (text: string) => T): Deserializer<T>['dese
 }
 
 function toLosslessJson(value: unknown): string {
-  const text = toJson(value)
+  const text = bodyJson(value)
   const loss = jsonLosses(value, text)?.find(each => !isOnlyAbsent(each, null))
   if (loss !== undefined) throw lossError(loss)
   return text
 }
 
-export function toJson(value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined
-  if (text === undefined) throw new InvalidArgumentError(`JSON cannot represent ${typeof value}`)
-  return text
+/** @throws InvalidArgumentError for bytes, which are a body already */
+export function bodyJson(value: unknown): string {
+  if (!ArrayBuffer.isView(value)) return toJson(value)
+  throw new InvalidArgumentError(
+    'the body is bytes, which JSON would store as a list of numbers: pass a value, such as json() of a received ' +
+      'message, or send the bytes as they are in a new Message({ topic, body })'
+  )
 }
 
 /** @throws InvalidArgumentError if the serializer throws */

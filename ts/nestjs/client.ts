@@ -4,6 +4,7 @@ import { ClientProxy } from '@nestjs/microservices'
 import { Observable, defer, lastValueFrom } from 'rxjs'
 import { InvalidArgumentError, TimeoutError, toError } from '../errors.js'
 import type { Message, MessageExt, MessageInit, Producer, ProducerOptions } from '../index.js'
+import { toJson } from '../message/json.js'
 import { definedMessage } from '../message/typed-topic.js'
 import { bool, readOptions, timeMs } from '../options.js'
 import { interimReplies } from '../producer/request/request.js'
@@ -248,7 +249,7 @@ export class RocketMQClient extends ClientProxy {
       return { message, timeoutMs }
     }
     const address = addressOf(this.normalizePattern(packet.pattern))
-    const body = this.#serializer ? toBody(await this.#serializer.serialize({ ...packet, data })) : JSON.stringify(data)
+    const body = this.#serializer ? toBody(await this.#serializer.serialize({ ...packet, data })) : toJson(data)
     return { message: { ...init, ...address, body }, timeoutMs }
   }
 

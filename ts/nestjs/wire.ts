@@ -1,6 +1,7 @@
 /** How the patterns and packets of NestJS look as messages. Clients in other languages rely on these rules. */
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../index.js'
+import { toJson } from '../message/json.js'
 import { MessageConst, userProperties } from '../message/properties.js'
 import { isUint8Array } from '../realm.js'
 
@@ -71,7 +72,7 @@ function percentEncoded(character: string): string {
 
 /** The body for what a `serializer` returns: bytes as they are, and anything else as JSON. */
 export function toBody(serialized: unknown): string | Uint8Array {
-  return isUint8Array(serialized) ? serialized : JSON.stringify(serialized)
+  return isUint8Array(serialized) ? serialized : toJson(serialized)
 }
 
 /** What a `deserializer` gets, as with NestJS's own transports: the parsed body, or its bytes if it is not JSON. */

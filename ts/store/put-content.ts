@@ -1,16 +1,18 @@
 /** Reads a message that is put, by the rules of a send. */
 import { InvalidArgumentError } from '../errors.js'
+import { DELAY_FIELDS } from '../message/delays.js'
 import { Fields } from '../message/fields.js'
-import { DELAY_FIELDS, Message, isIgnoredField, jobFieldsOf, rawBodyOf } from '../message/message.js'
+import { Message, isIgnoredField, jobFieldsOf, rawBodyOf } from '../message/message.js'
 import { MessageExt } from '../message/message-ext.js'
 import { nextUniqueCount, uniqueId, uniqueIdHead } from '../message/message-id.js'
-import { MessageConst, checkPropertyText, encodeProperty } from '../message/properties.js'
+import { MessageConst, checkProperties, checkPropertyText, encodeProperty } from '../message/properties.js'
 import { writeText } from '../message/repeated-text.js'
 import { SentProperties } from '../message/sent-properties.js'
 import { type MessageBody, bodyBytes } from '../message/serializer.js'
+import { withSpreadFields } from '../message/spread.js'
 import { type AnyTopic, definedBody, isDefinition } from '../message/typed-topic.js'
 import { isArrayBuffer, isMap } from '../realm.js'
-import { checkObject, checkProperties, checkText, refuse } from './arguments.js'
+import { checkObject, checkText, refuse } from './arguments.js'
 import type { PutOptions, StoreFields, StoreMessage } from './types.js'
 
 /** The fields that are written into the head of a record. */
@@ -65,7 +67,8 @@ export class PutContent {
   read(given: object, nowMs: number): void {
     checkObject('message', given)
     if (given.constructor === Object && this.#readPlain(given as StoreMessage, nowMs)) return
-    const properties = given instanceof MessageExt ? this.#readCopy(given) : this.#readMessage(given as StoreMessage)
+    const properties =
+      given instanceof MessageExt ? this.#readCopy(given) : this.#readMessage(withSpreadFields(given as StoreMessage))
     this.msgId = properties.get(MessageConst.UNIQ_KEY) ?? uniqueId(uniqueIdHead(nowMs), nextUniqueCount())
     this.waits = (properties.get(MessageConst.WAIT) ?? 'true').toLowerCase() === 'true'
     let text = encodeProperty(MessageConst.UNIQ_KEY, this.msgId)
@@ -112,8 +115,7 @@ export class PutContent {
         'expectedOffset is no field of a message: pass it as put(message, { expectedOffset })'
       )
     }
-    const { waitStoreMsgOK = true, properties = {} } = given
-    if (typeof waitStoreMsgOK !== 'boolean') refuse('waitStoreMsgOK', 'true or false', waitStoreMsgOK)
+    const properties = given.properties ?? {}
     checkProperties(properties)
     const isMessage = given instanceof Message
     // The body is read below, because its topic may have a schema.
@@ -159,5 +161,5 @@ function fieldForBroker(message: Message, given: object): string | undefined {
   if ((message.priority ?? -1) !== -1) return 'priority'
   if (!message.delayed) return undefined
   const fields = given as Readonly<Record<string, unknown>>
-  return DELAY_FIELDS.keys().find(name => Number(fields[name] ?? 0) !== 0) ?? 'delayMs'
+  return DELAY_FIELDS.keys().find(name => (fields[name] ?? 0) !== 0) ?? 'delayMs'
 }

@@ -95,13 +95,7 @@ it("a row's own fields fail no send, change no order, and are reported once", as
   await createTopic(setup.admin, topic)
   await setup.producer.send({ topic, body: 'first' })
   const [mq] = await setup.producer.fetchPublishMessageQueues(topic)
-  const own: object[] = [
-    { priority: 2 },
-    {},
-    { deduplication_id: 'a' },
-    { deduplicationId: null },
-    { deduplicationId: 7 }
-  ]
+  const own: object[] = [{ priority: 2 }, {}, { attempts: 0 }, { deduplicationId: null }, { jobId: 7 }]
   const rows = [...own, ...own].map((fields, index) => Object.assign({ topic, body: `row ${index}` }, fields))
   await Promise.all(rows.map((row, index) => (index === 1 ? setup.producer.send(row, mq!) : setup.producer.send(row))))
   assert.deepEqual(await bodiesOf(setup.admin, topic), ['first', ...rows.map(({ body }) => body)])

@@ -475,7 +475,10 @@ describe('MessageStore', () => {
     using directory = new TemporaryDirectory()
     await using store = await MessageStore.open({ directory: directory.path })
     const message = { topic: 'T', body: 'x' }
-    await assert.rejects(store.put({ ...message, key: 'k' } as StoreMessage), /has no field key; did you mean keys\?/)
+    await assert.rejects(
+      store.put({ ...message, key: 'k' } as StoreMessage),
+      /has no field key; did you mean orderingKey or keys\?/
+    )
     await store.put({ ...message, id: 5 } as StoreMessage)
     assert.throws(() => store.get({ topic: 'T', offset: 0, tag: 'A' } as GetRequest), /did you mean tags\?/)
   })

@@ -22,7 +22,7 @@ class Order {
 
 describe('a field of a message whose name is misspelt', () => {
   const wrong: Record<string, string> = {
-    key: 'keys',
+    key: 'orderingKey or keys',
     Keys: 'keys',
     kyes: 'keys',
     tag: 'tags',
@@ -58,11 +58,14 @@ describe('a field of a message whose name is misspelt', () => {
     remoting.route({ T: { a: 1 } })
     await using producer = new Producer({ producerGroup: 'g', namesrvAddr: '127.0.0.1:1' }, registryOf(remoting))
     await producer.start()
-    await assert.rejects(producer.send({ ...INIT, key: 'k' } as MessageInit), /no field key; did you mean keys\?/)
+    await assert.rejects(
+      producer.send({ ...INIT, key: 'k' } as MessageInit),
+      /no field key; did you mean orderingKey or keys\?/
+    )
     const stream = producer.asWritable({ topic: 'T' })
     const failed = new Promise<Error>(resolve => stream.once('error', resolve))
     stream.write({ body: 'b', key: 'k' })
-    assert.match((await failed).message, /no field key; did you mean keys\?/)
+    assert.match((await failed).message, /no field key; did you mean orderingKey or keys\?/)
     assert.deepEqual(remoting.sends, [])
   })
 })

@@ -1,3 +1,4 @@
+import { parseJson, toJson } from '../../message/json.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { type MessageStore, hasKey } from '../../store/message-store.js'
 import type { StoreStats } from '../../store/types.js'
@@ -47,7 +48,7 @@ export async function cat(terminal: Terminal, directory: string, options: Option
     looked = 0
     bar.end()
     const shown = options.body === 'none' ? message : { ...message.toJSON(), body: body(message.body, options.body) }
-    terminal.print(JSON.stringify(shown))
+    terminal.print(toJson(shown))
     if (terminal.stdout.writableNeedDrain) await new Promise(resolve => terminal.stdout.once('drain', resolve))
     if (++printed >= max) return
   }
@@ -92,7 +93,7 @@ function body(bytes: Buffer, form: Exclude<Options['body'], 'none'>): unknown {
   const text = bytes.toString()
   if (form === 'text') return text
   try {
-    return JSON.parse(text)
+    return parseJson(text)
   } catch {
     // A body that is not JSON is printed as text.
     return text

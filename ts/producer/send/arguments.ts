@@ -5,6 +5,7 @@ import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import type { AnyTopic } from '../../message/typed-topic.js'
 import { MAX_TIMER_MS, suggestion } from '../../options.js'
+import { isRecord } from '../../realm.js'
 import { selectMessageQueueByRandom } from '../queue-selector.js'
 import type { MessageQueueSelector, SendOptions } from '../types.js'
 
@@ -31,6 +32,11 @@ export class SendCall extends SendPlan {
     return Object.assign(new SendCall(), this, changes)
   }
 }
+
+/** The advice for a call whose selector may be a callback. */
+export const CALLBACK_COMES_LAST =
+  'a callback comes last, as in (message, timeoutMs, callback), and a function before a value is a selector ' +
+  '(queues, message, arg) that returns a queue'
 
 /** The calls of most sends. */
 export const NO_ARGUMENTS = new SendCall()
@@ -69,6 +75,9 @@ export function readSendArguments(args: readonly unknown[], count: number, into:
   } else {
     const selector = selectorOf(first)
     if (selector !== undefined) {
+      // A selector gets its argument as a third parameter, so this is Java's send(message, callback, timeout).
+      if (selector.length === 2 && typeof arg === 'number' && arg > 0)
+        throw new InvalidArgumentError(CALLBACK_COMES_LAST)
       into.selector = selector
       if (count > 1) into.arg = arg
       next = count === 2 && isLimits(arg) ? 1 : 2
@@ -104,14 +113,15 @@ function isLimits(given: unknown): boolean {
 export function readLimits(given: unknown, into: Pick<SendCall, 'timeoutMs' | 'signal' | 'bulk'>): void {
   if (given === undefined) return
   const options: SendOptions = typeof given === 'number' ? { timeoutMs: given } : (given as SendOptions)
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+  if (!isRecord(options)) {
     throw new InvalidArgumentError(
-      `the options of a send must be a timeout in milliseconds or an object, not ${quoted(given)}`
+      `the options of a send must be a timeout in milliseconds or { timeoutMs, signal }, not ${quoted(given)}`
     )
   }
   if ('brokerName' in options || 'queueId' in options) {
     throw new InvalidArgumentError('a queue must be a MessageQueue: new MessageQueue(topic, brokerName, queueId)')
   }
+  if ('onSuccess' in options) throw new InvalidArgumentError('a callback is a function (error, result), and comes last')
   for (const name in options) {
     if (name !== 'timeoutMs' && name !== 'signal') {
       const advice =

@@ -5,7 +5,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { Message } from '../../message/message.js'
 import { selectMessageQueueByHash } from '../queue-selector.js'
 import type { MessageQueueSelector } from '../types.js'
-import type { SendCall } from './arguments.js'
+import { CALLBACK_COMES_LAST, type SendCall } from './arguments.js'
 
 /** The error for a message and a queue of another topic. */
 export function wrongTopic(mq: MessageQueue, topic: string): InvalidArgumentError {
@@ -45,7 +45,8 @@ function checked(selector: MessageQueueSelector<unknown>, arg: unknown, message:
       throw new InvalidArgumentError('the queue selector threw', { cause: error })
     }
     if (mq?.topic !== topic) {
-      throw new InvalidArgumentError(`the selector did not return a queue of topic ${topic}: ${String(mq)}`)
+      const advice = mq === undefined ? `; ${CALLBACK_COMES_LAST}` : ''
+      throw new InvalidArgumentError(`the selector did not return a queue of topic ${topic}: ${String(mq)}${advice}`)
     }
     return mq
   }

@@ -118,8 +118,7 @@ export class JobFields {
     const fields = jobFieldsOf(message) ?? []
     for (const name of fields) {
       const advice = adviceFor(name)
-      const cause = name === 'deduplicationId' ? `${name} is not a string` : `a message has no field ${name}`
-      if (advice !== undefined) this.#report(topic, name, `${cause}, so it is ignored: ${advice}`)
+      if (advice !== undefined) this.#report(topic, name, `a message has no field ${name}, so it is ignored: ${advice}`)
     }
     if (!fields.includes('priority')) return message
     if (priorityOf(message) === undefined) {

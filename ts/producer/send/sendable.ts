@@ -3,6 +3,7 @@ import { MessageExt } from '../../message/message-ext.js'
 import { Message, type MessageInit, rawBodyOf } from '../../message/message.js'
 import { MessageConst, RESERVED_PROPERTIES } from '../../message/properties.js'
 import { type MessageBody, type Serializer, serialize } from '../../message/serializer.js'
+import { spreadMessageOf, withSpreadFields } from '../../message/spread.js'
 import {
   type AnyTopic,
   type ByTopic,
@@ -103,11 +104,20 @@ export function readMessage<Body>(given: Sendable<Body>, serializer: Serializer<
   if (given instanceof Message) return given
   if (given instanceof MessageExt) return sendAgain(given)
   if (Array.isArray(given)) throw new InvalidArgumentError('this call takes one message, not a list of them')
-  if (typeof given !== 'object' || given === null) throw new InvalidArgumentError('the message is missing')
-  if (isDefinition(given.topic)) return definedMessage(given, given.topic)
+  if (typeof given !== 'object' || given === null) throw new InvalidArgumentError(notAMessage(given))
+  const received = spreadMessageOf(given)
+  const init = received === undefined ? given : withSpreadFields(given)
+  if (isDefinition(init.topic)) return definedMessage(init, init.topic)
+  // The body of a received message has been serialized before.
+  const isEncoded = serializer === undefined || (received !== undefined && init.body === received.body)
   // Without a serializer `Body` is MessageBody, and the message refuses any other value.
-  const body = serializer === undefined ? (given.body as MessageBody) : serialize(serializer, given.body, given.topic)
-  return new Message(given as MessageInit, body)
+  const body = isEncoded ? (init.body as MessageBody) : serialize(serializer, init.body, init.topic)
+  return new Message(init as MessageInit, body)
+}
+
+function notAMessage(given: unknown): string {
+  if (given === undefined || given === null) return 'the message is missing'
+  return `a message is an object such as { topic, body }, not a ${typeof given}`
 }
 
 /** As {@link readMessage}, for a message that is kept. */
