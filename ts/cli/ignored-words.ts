@@ -5,7 +5,7 @@
 import type { Command, Option } from 'commander'
 import type { Terminal } from './terminal.js'
 
-/** They name what a command works on, so an empty one must not come to mean "all". */
+/** They name what a command works on. Somebody who repeats one means both values. */
 const SUBJECTS = new Set([
   '--topic',
   '--group',
@@ -16,10 +16,25 @@ const SUBJECTS = new Set([
   '--id',
   '--reason',
   '--as',
-  '--output'
+  '--output',
+  '--tags',
+  '--keys',
+  '--lite-topic'
 ])
-/** An empty value of these overrides their variable. */
-const MAY_BE_EMPTY = new Set(['--namespace', '--namespace-v2'])
+const FOR_SEVERAL: Readonly<Record<string, string>> = {
+  '--tags': "; a message has one tag, and a filter joins several as in 'a || b'",
+  '--keys': "; separate keys by spaces, as in 'a b'"
+}
+/** For these an empty value plainly means "none", and overrides their variable if they have one. */
+const MAY_BE_EMPTY = new Set([
+  '--namespace',
+  '--namespace-v2',
+  '--access-key',
+  '--secret-key',
+  '--tags',
+  '--keys',
+  '--prefix'
+])
 
 /** A flag as it was typed. */
 interface Given {
@@ -58,7 +73,8 @@ export function checkWords(terminal: Terminal, program: Command): void {
   record(program, given)
   program.hook('preAction', (_, command) => {
     checkArguments(command)
-    const warnings = [...checkValues(command, given), ...checkRepeats(given), ...checkModes(command, given)]
+    checkValues(command, given)
+    const warnings = [...checkRepeats(given), ...checkModes(command, given)]
     for (const warning of new Set(warnings)) terminal.printErrorWrapped(`warning: ${warning}`)
   })
 }
@@ -87,20 +103,18 @@ function checkArguments(command: Command): void {
 }
 
 /** An unset shell variable leaves a flag with an empty value, or with the next flag as its value. */
-function* checkValues(command: Command, given: readonly Given[]): Generator<string> {
+function checkValues(command: Command, given: readonly Given[]): void {
   for (const { option, value } of given) {
     if (value === undefined) continue
     const flag = option.long!
     const isFlag = command.options.some(({ long, short }) => value === long || value === short)
     if (isFlag && command.parent!.args.includes(value))
       throw new Error(`${option.flags} has no value before ${value}; if that is its value, write ${flag}=${value}`)
-    if (value.trim() !== '' || MAY_BE_EMPTY.has(flag)) continue
-    if (SUBJECTS.has(flag)) throw new Error(`${option.flags} must not be blank`)
-    yield `the value of ${flag} is empty`
+    if (value.trim() === '' && !MAY_BE_EMPTY.has(flag)) throw new Error(`${option.flags} must not be blank`)
   }
 }
 
-/** A later flag may override one that a wrapper script has put first, so a repeat is no error. */
+/** A later flag may override one that a wrapper script has put first, so only a repeated subject is an error. */
 function* checkRepeats(given: readonly Given[]): Generator<string> {
   const earlier = new Map<string, Given>()
   for (const { option, value } of given.filter(each => !each.option.variadic)) {
@@ -111,6 +125,7 @@ function* checkRepeats(given: readonly Given[]): Generator<string> {
     const last = earlier.get(key)
     earlier.set(key, { option, value })
     if (last === undefined || (last.option === option && last.value === value)) continue
+    if (SUBJECTS.has(flag)) throw new Error(`${flag} takes one value, but has several${FOR_SEVERAL[flag] ?? ''}`)
     if (last.option !== option) yield `${flag} overrides ${last.option.long}`
     else yield `${flag}${name} is given more than once, and only the last one applies`
   }

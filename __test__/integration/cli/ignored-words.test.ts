@@ -108,18 +108,16 @@ describe('every command', () => {
     for (const { command, option, flag } of flags.filter(each => !each.option.variadic)) {
       const [first, second] = samplesFor(option)
       const words = [...lineOf(command, option), flag, first!, flag, second!]
-      assert.match(await complaintOf(words), new RegExp(`${flag}.* more than once`), words.join(' '))
+      assert.match(await complaintOf(words), new RegExp(`${flag}.* (more than once|has several)`), words.join(' '))
     }
   })
 
-  it('mentions a flag with an empty value', async () => {
-    for (const { command, option, flag } of flags.filter(each => !each.flag.startsWith('--namespace'))) {
+  it('refuses an empty value, unless that means none', async () => {
+    for (const { command, option, flag } of flags.filter(
+      each => !/^--(namespace|(access|secret)-key|tags|keys|prefix)/.test(each.flag)
+    )) {
       const words = [...lineOf(command, option), flag, '']
-      assert.match(
-        await complaintOf(words),
-        new RegExp(`${flag}\\b.* is (empty|invalid)|${flag} .* blank`),
-        words.join(' ')
-      )
+      assert.match(await complaintOf(words), new RegExp(`${flag}\\b.* is invalid|${flag} .* blank`), words.join(' '))
     }
   })
 })
@@ -128,7 +126,7 @@ describe('a command line', () => {
   for (const [line, expected] of [
     ['acl -n a:1 ls', /^rocketmq-native: the subcommand comes before the flags: rocketmq-native acl ls /],
     ['acl ls ls', /^$/],
-    ['consume -t A -t B', /^warning: --topic is given more than once/],
+    ['consume -t A -t B', /^rocketmq-native: --topic takes one value, but has several\n$/],
     ['consume -t A -t A', /^$/],
     ['consume -t A -g --from-first', /^rocketmq-native: -g, --group <group> has no value before --from-first/],
     ['consume -t A --post-timeout 1s', /^warning: --post-timeout has no effect without --post\n$/],
