@@ -6,6 +6,7 @@ import { clientRegistry } from '../client/client-registry.js'
 import { ServiceState } from '../client/service-state.js'
 import type { ClientEvent } from '../diagnostics.js'
 import { readOptions } from '../options.js'
+import { checkArguments, withCheckedArguments } from './arguments.js'
 import { AccessAdmin } from './cluster-state/access.js'
 import { BrokerAdmin } from './servers/brokers.js'
 import { ClusterAdmin } from './cluster-state/cluster.js'
@@ -23,6 +24,7 @@ import type {
   UntypedKind
 } from './declaration/types.js'
 import { GroupAdmin } from './groups/groups.js'
+import { OWN_SIGNATURES, SIGNATURES } from './signatures.js'
 import { LiteTopicAdmin } from './topics/lite-topics.js'
 import { MessageAdmin } from './messages/messages.js'
 import { NameServerAdmin } from './servers/name-servers.js'
@@ -110,21 +112,35 @@ export class Admin {
       return this.#instance!
     }
     const requests = new AdminRequests(running, config.mqClientApiTimeout, this.#life.status.report)
-    this.nameServers = new NameServerAdmin(requests)
-    this.topics = new TopicAdmin(requests, this.nameServers)
-    this.liteTopics = new LiteTopicAdmin(requests)
-    this.groups = new GroupAdmin(requests, this.topics)
-    this.schedules = new ScheduleAdmin(requests)
-    this.quotas = new QuotaAdmin(requests)
-    this.brokers = new BrokerAdmin(requests, (values, where) => this.cluster.updateSettings(values, where))
-    this.replicas = new ReplicaAdmin(requests)
-    this.peers = new PeerAdmin(requests, this.replicas)
-    this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
-    this.clients = new ClientAdmin(requests)
-    this.messages = new MessageAdmin(requests, this.topics, this.offsets, this.clients)
-    this.access = new AccessAdmin(requests)
-    this.cluster = new ClusterAdmin(requests, this.brokers)
-    const { brokers, cluster, topics, groups, access, quotas, schedules } = this
+    const nameServers = new NameServerAdmin(requests)
+    const topics = new TopicAdmin(requests, nameServers)
+    const groups = new GroupAdmin(requests, topics)
+    const schedules = new ScheduleAdmin(requests)
+    const quotas = new QuotaAdmin(requests)
+    const brokers: BrokerAdmin = new BrokerAdmin(requests, (values, where) => cluster.updateSettings(values, where))
+    const cluster = new ClusterAdmin(requests, brokers)
+    const replicas = new ReplicaAdmin(requests)
+    const offsets = new OffsetAdmin(requests, topics, groups, brokers)
+    const clients = new ClientAdmin(requests)
+    const access = new AccessAdmin(requests)
+    this.topics = withCheckedArguments('topics', topics, SIGNATURES.topics)
+    this.liteTopics = withCheckedArguments('liteTopics', new LiteTopicAdmin(requests), SIGNATURES.liteTopics)
+    this.groups = withCheckedArguments('groups', groups, SIGNATURES.groups)
+    this.offsets = withCheckedArguments('offsets', offsets, SIGNATURES.offsets)
+    this.messages = withCheckedArguments(
+      'messages',
+      new MessageAdmin(requests, topics, offsets, clients),
+      SIGNATURES.messages
+    )
+    this.schedules = withCheckedArguments('schedules', schedules, SIGNATURES.schedules)
+    this.brokers = withCheckedArguments('brokers', brokers, SIGNATURES.brokers)
+    this.replicas = withCheckedArguments('replicas', replicas, SIGNATURES.replicas)
+    this.peers = withCheckedArguments('peers', new PeerAdmin(requests, replicas), SIGNATURES.peers)
+    this.nameServers = withCheckedArguments('nameServers', nameServers, SIGNATURES.nameServers)
+    this.clients = withCheckedArguments('clients', clients, SIGNATURES.clients)
+    this.access = withCheckedArguments('access', access, SIGNATURES.access)
+    this.quotas = withCheckedArguments('quotas', quotas, SIGNATURES.quotas)
+    this.cluster = withCheckedArguments('cluster', cluster, SIGNATURES.cluster)
     const caller = (): string | undefined => config.credentials?.accessKey
     this.#parts = { requests, brokers, cluster, topics, groups, access, quotas, schedules, caller }
   }
@@ -155,7 +171,8 @@ export class Admin {
   ): Promise<AppliedChange<AnyKind>[]>
   /** For a declaration without `settings`, whose changes are never of the kind `setting`. */
   apply(declaration: Declaration, options?: ApplyOptions): Promise<AppliedChange[]>
-  apply(declaration: Declaration, options: ApplyOptions<never> = {}): Promise<AppliedChange<AnyKind>[]> {
+  async apply(declaration: Declaration, options: ApplyOptions<never> = {}): Promise<AppliedChange<AnyKind>[]> {
+    checkArguments('apply()', OWN_SIGNATURES.apply, [declaration, options])
     return apply(this.#parts, declaration, options as ApplyOptions<AnyKind>)
   }
 
@@ -163,7 +180,8 @@ export class Admin {
    * What exists, in the form that {@link apply} takes. It leaves out passwords, the nodes' own user, static topics and
    * settings that have their default. It also leaves out what could not be made again, and warns of that.
    */
-  describe(options: DescribeOptions = {}): Promise<Declaration> {
+  async describe(options: DescribeOptions = {}): Promise<Declaration> {
+    checkArguments('describe()', OWN_SIGNATURES.describe, [options])
     return describe(this.#parts, options)
   }
 

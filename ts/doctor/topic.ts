@@ -55,7 +55,7 @@ async function findingsOf(admin: Admin, topic: string): Promise<Finding[]> {
 }
 
 /** A fault if a broker has more queues for writing than for reading. */
-export function unreadQueueFindings(topic: string, brokers: readonly QueueCounts[]): Finding[] {
+function unreadQueueFindings(topic: string, brokers: readonly QueueCounts[]): Finding[] {
   const unread = brokers.filter(({ readQueueNums, writeQueueNums }) => readQueueNums < writeQueueNums)
   if (unread.length === 0) return []
   const where = unread.map(

@@ -22,9 +22,6 @@ describe('the commands of administration', () => {
 
   describeAdminCommands('at our servers', () => ({ nameServer: server.nameServerAddress }))
 
-  const warningsOf = async (...words: string[]): Promise<string> =>
-    (await succeeds(['topics', ...words, '-n', server.nameServerAddress])).stderr.replaceAll(/\s+/g, ' ')
-
   it("show a message's properties apart from its fields, whatever their names", async () => {
     const env = { NAMESRV_ADDR: server.nameServerAddress }
     await succeeds(['send', '-t', 'Named', '-p', 'id=order-7', '-p', 'retries=9\nretries  8\u001b', 'paid'], env)
@@ -34,15 +31,6 @@ describe('the commands of administration', () => {
     assert.deepEqual(fields, [`id ${msgId}`, 'retries 0'])
     assert.match(stdout, /^ {2}id +order-7$/m)
     assert.ok(!stdout.includes('\u001b'))
-  })
-
-  it('warn of queues that are written to and never read', async () => {
-    assert.match(
-      await warningsOf('create', 'Half', '-r', '1', '-w', '2'),
-      /never read .*2 written, 1 read.*--read-queues 2/
-    )
-    assert.doesNotMatch(await warningsOf('update', 'Half', '-r', '2'), /warning/)
-    assert.match(await warningsOf('update', 'Half', '-w', '3'), /3 written, 2 read/)
   })
 })
 

@@ -1,7 +1,6 @@
 /** Brings a cluster to what a declaration says, and describes one in that form. */
 import { isDeepStrictEqual } from 'node:util'
-import { InvalidArgumentError, RocketMQError, excerpt, hasCause } from '../../errors.js'
-import { suggestion } from '../../options.js'
+import { RocketMQError, hasCause } from '../../errors.js'
 import type { AccessChange } from '../cluster-state/access.js'
 import { AbsentBrokerError, inPart } from '../requests/roster.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
@@ -27,7 +26,6 @@ const SECTIONS = {
   schedules: 'any',
   settings: 'any'
 } as const
-const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'force', 'directory', 'onChange', 'onWarning']
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
 const MASTER_WAIT_MS = 10_000
@@ -40,7 +38,6 @@ export async function apply(
   declaration: Declaration,
   options: ApplyOptions<AnyKind> & { readonly [SECRETS_ENV]?: SecretScope['env'] }
 ): Promise<AppliedChange<AnyKind>[]> {
-  checkOptions(options)
   const secrets = { directory: options.directory ?? '.', env: options[SECRETS_ENV] ?? process.env }
   const entries = readEntries(declaration, secrets, admin.caller())
   const { onWarning = emitWarning } = options
@@ -124,16 +121,6 @@ function inStages<T extends { readonly entry: Entry }>(plans: readonly T[]): T[]
     else stages.push([plan])
   }
   return stages
-}
-
-/** A misspelt `dryRun` must not change the cluster. */
-function checkOptions(options: ApplyOptions<AnyKind>): void {
-  const unknown = Object.keys(options).find(name => !OPTIONS.includes(name))
-  if (unknown !== undefined)
-    throw new InvalidArgumentError(`apply() has no option ${excerpt(unknown)}${suggestion(unknown, OPTIONS)}`)
-  for (const name of ['dryRun', 'allowDeletions', 'force'] as const) {
-    if (typeof (options[name] ?? false) !== 'boolean') throw new InvalidArgumentError(`${name} must be true or false`)
-  }
 }
 
 /**

@@ -46,6 +46,9 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
     check([...path, field], name, { ...own, [`${ATTRIBUTE}message.type`]: 'LITE' })
     Object.assign(wanted, own)
   }
+  // A description of a topic that other tools have made may have too few read queues, and has to remain applicable.
+  if (Number(wanted['readQueueNums']) < Number(wanted['writeQueueNums']))
+    wanted['readQueueNums'] = wanted['writeQueueNums']
   for (const [key, value] of entriesAt([...path, 'attributes'], attributes)) {
     const at = [...path, 'attributes', key]
     if (SETTING_ATTRIBUTES.has(key)) throw mistake(at, `use the topic's field ${SETTING_ATTRIBUTES.get(key)} instead`)
@@ -56,13 +59,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
   // A description has the broker's own attributes. They can be given to a new topic, but not to one that exists.
   const ofBroker = Object.keys(wanted).filter(isSetByBroker)
   const changeable = Object.fromEntries(Object.entries(wanted).filter(([setting]) => !ofBroker.includes(setting)))
-  // A description has both counts of a topic whose queues are not all read. One count alone is rather an oversight.
-  const hasBothCounts = 'readQueueNums' in wanted && 'writeQueueNums' in wanted
   const warnings = async (survey: Survey): Promise<string[]> => {
-    const unread = hasBothCounts ? unreadQueues(wanted) : undefined
-    return [...(unread === undefined ? [] : [`${pathText(path)}: ${unread}`]), ...(await attributeWarnings(survey))]
-  }
-  const attributeWarnings = async (survey: Survey): Promise<string[]> => {
     if (ofBroker.length === 0) return []
     const present = [...(await settingsByBrokerOf(survey, name)).values()]
     if (present.length === 0) return []
@@ -79,7 +76,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
         path,
         wanted: present.size === 0 ? wanted : changeable,
         brokers: brokers as string[] | undefined,
-        check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists, hasBothCounts }),
+        check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists }),
         create: (flat, on) => topics.create(name, settingsOf(flat), { brokers: on, signal, force: true }),
         update: async (flat, on) => {
           // Our broker removes a queue only if nobody writes to it.
@@ -129,7 +126,6 @@ interface TopicChange {
   readonly result: Fields
   readonly changed: readonly ChangedSetting[]
   readonly exists: boolean
-  readonly hasBothCounts: boolean
 }
 
 /** What to say if more queues are written than read. */
@@ -144,11 +140,11 @@ async function checkChange(
   survey: Survey,
   path: Path,
   topic: string,
-  { result, changed, exists, hasBothCounts }: TopicChange
+  { result, changed, exists }: TopicChange
 ): Promise<void> {
   if (changed.some(({ name }) => name === 'liteExpirationMs')) check([...path, 'liteExpirationMs'], topic, result)
   const count = changed.find(({ name }) => name.endsWith('QueueNums'))
-  const unread = hasBothCounts ? undefined : unreadQueues(result)
+  const unread = unreadQueues(result)
   if (count !== undefined && unread !== undefined) throw mistake([...path, count.name], unread)
   const route = exists ? await unlessNotFound(survey.admin.topics.wholeRoute(topic, survey.where)) : undefined
   if (route?.logicalQueues !== undefined) throw mistake(path, 'it is a static topic, which a declaration cannot change')

@@ -2,11 +2,11 @@ import { checkedSignal } from '../../abort-listeners.js'
 import type { GiveUpOutcome } from '../../client/blocking.js'
 import type { CMResult, ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import { CM_RESULTS } from '../../client/consumer-info.js'
-import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
+import { checkQueue } from '../../client/queue-queries.js'
 import { findMessage } from '../../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../../client/validators.js'
 import { FIRST_CONTACT_MS, READ_RETRY_MS, waitOut, waitOutAfterContact } from '../../client/wait-out.js'
-import { InvalidArgumentError, excerpt, quoted, toError } from '../../errors.js'
+import { InvalidArgumentError, quoted, toError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { MessageInit } from '../../message/message.js'
@@ -18,6 +18,7 @@ import type { AnyTopic, NameOr } from '../../message/typed-topic.js'
 import { isDefinition, nameOf } from '../../message/typed-topic.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
+import { type TimeLike, epochMs } from '../../time.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { ClientAdmin } from '../groups/clients.js'
 import { DeadLetterQueue, deadLetterQueuesOf } from '../dead-letters/dead-letter-queue.js'
@@ -49,9 +50,9 @@ import { trackMessage } from '../status/track.js'
 /** The time range to read. */
 export interface ReadOptions extends AdminCallOptions {
   /** Stored at or after this time. @default the oldest message */
-  readonly begin?: Date | number
+  readonly begin?: TimeLike
   /** Stored before this time. @default the end of each queue when reading of it starts */
-  readonly end?: Date | number
+  readonly end?: TimeLike
 }
 
 /** Which dead letters of a group are read. */
@@ -151,7 +152,7 @@ export class MessageAdmin {
   ): AsyncGenerator<MessageExt, void, void> {
     const queues =
       typeof from === 'string' || isDefinition(from) ? await this.#queues(nameOf(from), options) : [checkQueue(from)]
-    const end = options.end === undefined ? undefined : toTimestamp(options.end)
+    const end = options.end === undefined ? undefined : epochMs('end', options.end)
     const contacted = new Set<string>()
     for (const queue of queues) {
       const wait = contacted.has(queue.brokerName) ? waitOutAfterContact : waitOut
@@ -204,11 +205,6 @@ export class MessageAdmin {
     options: StatusOptions = {}
   ): Promise<MessageStatus[]> {
     checkTopic(nameOf(topic))
-    const unknown = Object.keys(options).find(name => !['group', 'max', 'signal'].includes(name))
-    if (unknown !== undefined)
-      throw new InvalidArgumentError(
-        `unknown option ${excerpt(unknown)} of status(); valid options are group, max and signal`
-      )
     if (options.group !== undefined) checkedGroup(options.group)
     checkedMax(options.max)
     const sources: StatusSources = {

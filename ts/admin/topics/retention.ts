@@ -1,11 +1,10 @@
-import { types } from 'node:util'
-import { toTimestamp } from '../../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
-import { InvalidArgumentError, NotSupportedError, excerpt, quoted } from '../../errors.js'
+import { InvalidArgumentError, NotSupportedError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import type * as Bodies from '../../remoting/bodies.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { type TimeLike, epochMs } from '../../time.js'
 import { parseProperties } from '../requests/properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
@@ -68,7 +67,7 @@ export interface WaitingCopies {
 /** Which messages a purge drops. */
 export interface PurgeOptions extends AdminCallOptions {
   /** Drops the messages stored before this time, by the broker's clock. A future time means all that are stored now. */
-  readonly before: Date | number
+  readonly before: TimeLike
   /**
    * Also drops the delayed messages and retries that were stored before that time. Dead letters stay.
    *
@@ -189,29 +188,12 @@ function namesOf(brokers: readonly BrokerAt[]): string[] {
   return brokers.map(({ brokerName }) => brokerName).sort(compareText)
 }
 
-/** @throws InvalidArgumentError for options that could drop more than was meant */
+/** @throws InvalidArgumentError if the time is missing or invalid */
 export function purgeTime(options: PurgeOptions): number {
-  const unknown = Object.keys(options ?? {}).find(
-    name => !['before', 'includeWaiting', 'dryRun', 'signal'].includes(name)
-  )
-  if (unknown !== undefined) {
-    throw new InvalidArgumentError(
-      `unknown option ${excerpt(unknown)} of a purge; valid options are before, includeWaiting, dryRun and signal`
-    )
-  }
   if (options?.before === undefined) {
     throw new InvalidArgumentError('a purge needs the option before: the time up to which messages are dropped')
   }
-  if (typeof options.before !== 'number' && !types.isDate(options.before)) {
-    throw new InvalidArgumentError(
-      `before must be a Date or milliseconds since the epoch, not ${quoted(options.before)}`
-    )
-  }
-  for (const name of ['dryRun', 'includeWaiting'] as const) {
-    if (!['boolean', 'undefined'].includes(typeof options[name]))
-      throw new InvalidArgumentError(`${name} must be true or false, not ${quoted(options[name])}`)
-  }
-  return toTimestamp(options.before)
+  return epochMs('before', options.before)
 }
 
 export function sumOf(parts: readonly StoredMessages[]): StoredMessages {

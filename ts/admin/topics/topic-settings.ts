@@ -31,9 +31,9 @@ export const TOPIC_DEFAULTS = {
 
 /** The settings of a topic (`common/TopicConfig.java`). */
 export interface TopicSettings {
-  /** Queues that consumers read, on each broker. @default 8 */
+  /** Queues that consumers read, on each broker. They are never fewer than the write queues. @default 8 */
   readonly readQueueNums?: number
-  /** Queues that producers write to, on each broker. @default 8 */
+  /** Queues that producers write to, on each broker. The read queues grow with them. @default 8 */
   readonly writeQueueNums?: number
   /** Bits of `PermName`: 6 is read and write, 4 is read-only, 2 is write-only. @default 6 */
   readonly perm?: number
@@ -143,6 +143,28 @@ export function wantedConfig(present: TopicConfig, settings: TopicSettings): Wan
   // Brokers refuse to remove an attribute that a topic does not have.
   if (retentionMs === null && !(RETENTION_ATTRIBUTE in present.attributes)) delete changes[RETENTION_ATTRIBUTE]
   return { ...wanted, attributes: changes }
+}
+
+/**
+ * The settings with the count of queues that follows from the other, so that every queue that is written is read.
+ *
+ * @param present undefined for a new topic
+ * @throws InvalidArgumentError if they ask for fewer read queues than write queues
+ */
+export function withAllQueuesRead(topic: string, settings: TopicSettings, present?: TopicConfig): TopicSettings {
+  const before = present ?? TOPIC_DEFAULTS
+  const { readQueueNums: read, writeQueueNums: write = before.writeQueueNums } = settings
+  if (read === undefined) {
+    const grows = settings.writeQueueNums !== undefined && Number.isInteger(write) && write > before.readQueueNums
+    return grows && write <= MAX_QUEUES ? { ...settings, readQueueNums: write } : settings
+  }
+  const isUnchanged = read === before.readQueueNums && write === before.writeQueueNums
+  if (!(read >= 1 && read < write) || isUnchanged) return settings
+  if (present === undefined && settings.writeQueueNums === undefined) return { ...settings, writeQueueNums: read }
+  throw new InvalidArgumentError(
+    `topic ${topic} would have ${write} write queues and ${read} read queues, so some messages would never be consumed; ` +
+      'to remove queues, lower writeQueueNums first, and readQueueNums once the groups have no lag'
+  )
 }
 
 /** Whether a topic has all the settings that it is to get. */

@@ -20,7 +20,14 @@ import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import { copyableAttributes, withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, isAsWanted, wantedConfig } from './topic-settings.js'
+import {
+  TOPIC_DEFAULTS,
+  checkRetention,
+  checkTopicSettings,
+  isAsWanted,
+  wantedConfig,
+  withAllQueuesRead
+} from './topic-settings.js'
 import { reportUnreached, tellRunningNameServers } from './unreached-name-servers.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../../message/topics.js'
 
@@ -178,7 +185,7 @@ export class TopicAdmin {
    *   the topic exists on other brokers
    */
   async create(topic: string, settings: TopicSettings = {}, where: QueueChangeOptions = {}): Promise<void> {
-    const { topic: _model, ...own }: TopicSettings & { readonly topic?: string } = settings
+    const { topic: _model, ...own }: TopicSettings & { readonly topic?: string } = withAllQueuesRead(topic, settings)
     const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, { ...own, attributes: copyableAttributes(own) })
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
@@ -217,7 +224,7 @@ export class TopicAdmin {
     const brokers = await this.#toUpdate(topic, settings, where)
     const present = await Promise.all(brokers.map(({ address }) => readConfig(this.#requests, topic, address, where)))
     const changes = withoutUnchangedAttributes(settings, present)
-    const configs = present.map(config => wantedConfig(config, changes))
+    const configs = present.map(config => wantedConfig(config, withAllQueuesRead(topic, changes, config)))
     for (const config of configs) checkTopicSettings(config)
     if (configs.some(({ writeQueueNums }, at) => writeQueueNums !== present[at]!.writeQueueNums))
       await checkKeysMayMove(this.#requests, topic, where)

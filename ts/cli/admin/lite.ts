@@ -55,8 +55,9 @@ function withParent(command: Command): Command {
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {
+  const { topic, prefix, after, group, byLag, max } = options
   await withAdmin(terminal, options, admin =>
-    show(terminal, options, () => admin.liteTopics.list(options.topic, options), pageLines)
+    show(terminal, options, () => admin.liteTopics.list(topic, { prefix, after, group, byLag, max }), pageLines)
   )
 }
 

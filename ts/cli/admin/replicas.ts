@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import { crowdedMasters } from '../../admin/failover/node-layout.js'
+import type { ControllerCallOptions } from '../../admin/failover/replicas.js'
 import { addresses, whole } from '../arguments.js'
 import { size } from '../../format.js'
 import { addHelpCommand } from '../help.js'
@@ -64,7 +65,7 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
       terminal,
       options,
       async () => {
-        const [groups, lag] = await Promise.all([admin.replicas.list(options), admin.replicas.lag()])
+        const [groups, lag] = await Promise.all([admin.replicas.list(controllersOf(options)), admin.replicas.lag()])
         return groups.flatMap(({ brokerName, master, masterEpoch, replicas, noMasterCause, held }) =>
           replicas.map(replica => ({
             brokerName,
@@ -118,7 +119,7 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
 async function handOver(terminal: Terminal, broker: string, options: Options): Promise<void> {
   const to = /^\d+$/.test(options.to ?? '') ? Number(options.to) : options.to
   const { master, replicas } = await withAdmin(terminal, options, admin =>
-    admin.replicas.handOver(broker, { ...options, to })
+    admin.replicas.handOver(broker, { ...controllersOf(options), to })
   )
   terminal.printError(
     `${master?.address} is the master of ${broker}; ${replicas.filter(({ inSync }) => inSync).length} of ${replicas.length} replicas are in sync`
@@ -127,9 +128,11 @@ async function handOver(terminal: Terminal, broker: string, options: Options): P
 
 async function balance(terminal: Terminal, options: Options): Promise<void> {
   await withAdmin(terminal, options, async ({ replicas }) => {
-    const moved = await replicas.balance(options)
+    const moved = await replicas.balance(controllersOf(options))
     for (const { brokerName, master } of moved) terminal.printError(`${master?.address} is the master of ${brokerName}`)
-    const crowded = crowdedMasters(...(await Promise.all([replicas.controllers(options), replicas.list(options)])))
+    const crowded = crowdedMasters(
+      ...(await Promise.all([replicas.controllers(controllersOf(options)), replicas.list(controllersOf(options))]))
+    )
     if (crowded !== undefined) terminal.printErrorWrapped(`warning: ${crowded.what}; ${crowded.remedy}`)
     else if (moved.length === 0) terminal.printError('no master has to move to a node that runs')
   })
@@ -137,14 +140,18 @@ async function balance(terminal: Terminal, options: Options): Promise<void> {
 
 async function remove(terminal: Terminal, broker: string, id: number, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const { replicas } = await admin.replicas.get(broker, options)
+    const { replicas } = await admin.replicas.get(broker, controllersOf(options))
     const isLast = replicas.every(each => !each.eligible || each.id === id)
     await confirm(
       terminal,
       `Remove replica ${id} of ${broker}?${isLast ? ' No other is known to have every message, so messages may be lost.' : ''}`,
       options
     )
-    await admin.replicas.remove(broker, id, options)
+    await admin.replicas.remove(broker, id, controllersOf(options))
     terminal.printError(`removed replica ${id} of ${broker}`)
   })
+}
+
+function controllersOf({ controllers }: Options): ControllerCallOptions {
+  return { controllers }
 }

@@ -1,7 +1,8 @@
 import { InvalidArgumentError } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { addressOf } from '../../admin/servers/broker-address.js'
-import { type BrokerChoice, isChosen } from '../../admin/requests/requests.js'
+import { isChosen } from '../../admin/requests/requests.js'
+import type { QueueChangeOptions } from '../../admin/topics/key-order.js'
 import { MAX_RETENTION_MS, MIN_RETENTION_MS, type TopicSettings } from '../../admin/topics/topic-settings.js'
 import { toError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../../message/topics.js'
@@ -24,7 +25,7 @@ export async function changeRetention(
   admin: Admin,
   topic: string,
   settings: TopicSettings & { readonly retentionMs: number | null },
-  where: BrokerChoice,
+  { force, ...where }: QueueChangeOptions,
   flags: AdminCommandOptions
 ): Promise<void> {
   const { retentionMs } = settings
@@ -38,7 +39,7 @@ export async function changeRetention(
       flags
     )
   }
-  await admin.topics.update(topic, settings, where)
+  await admin.topics.update(topic, settings, { ...where, force })
   terminal.printError(`topic ${topic} was changed${reached}`)
   if (retentionMs !== null && !isChosen(where))
     await createWithGroup(terminal, admin, topic, retentionMs, preview.brokers)

@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { CatchUp, ScheduleInfo, ScheduleTiming } from '../../admin/schedules/schedule-settings.js'
+import type { ScheduleCallOptions } from '../../admin/schedules/schedules.js'
 import { grouped, timingText } from '../../format.js'
 import { duration, nonBlank, pairs, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
@@ -107,12 +108,18 @@ function inCluster(command: Command): Command {
   return command.option('-c, --cluster <name>', 'cluster name; needed if there are several')
 }
 
+function clusterOf({ cluster }: Pick<Options, 'cluster'>): ScheduleCallOptions {
+  return { cluster }
+}
+
 function named(command: Command): Command {
   return inCluster(command).argument('<name>', 'schedule name')
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {
-  await withAdmin(terminal, options, admin => show(terminal, options, () => admin.schedules.list(options), lines))
+  await withAdmin(terminal, options, admin =>
+    show(terminal, options, () => admin.schedules.list(clusterOf(options)), lines)
+  )
 }
 
 function lines(schedules: readonly ScheduleInfo[], width: number): string[] {
@@ -151,7 +158,7 @@ async function set(terminal: Terminal, name: string, body: string, options: SetO
   }
   await withAdmin(terminal, options, async admin => {
     await checkNotOfOtherNamespace(admin, name, options)
-    const { message: _message, ...info } = await admin.schedules.set(name, settings, options)
+    const { message: _message, ...info } = await admin.schedules.set(name, settings, clusterOf(options))
     await show(
       terminal,
       options,
@@ -166,7 +173,7 @@ async function checkNotOfOtherNamespace(admin: Admin, name: string, options: Set
   const { namespace } = options
   if (namespace === undefined || namespace === '') return
   const { wrapNamespace } = await import('../../client/namespace.js')
-  const existing = await admin.schedules.get(name, options)
+  const existing = await admin.schedules.get(name, clusterOf(options))
   if (existing === undefined || wrapNamespace(namespace, existing.topic) === existing.topic) return
   throw new Error(
     `schedule ${name} exists for topic ${existing.topic}, outside the namespace ${namespace}; all namespaces share the ` +
@@ -175,21 +182,21 @@ async function checkNotOfOtherNamespace(admin: Admin, name: string, options: Set
 }
 
 async function pause(terminal: Terminal, name: string, options: Options): Promise<void> {
-  await withAdmin(terminal, options, admin => admin.schedules.pause(name, options))
+  await withAdmin(terminal, options, admin => admin.schedules.pause(name, clusterOf(options)))
   terminal.printError(`schedule ${name} is paused`)
 }
 
 async function resume(terminal: Terminal, name: string, options: Options): Promise<void> {
-  await withAdmin(terminal, options, admin => admin.schedules.resume(name, options))
+  await withAdmin(terminal, options, admin => admin.schedules.resume(name, clusterOf(options)))
   terminal.printError(`schedule ${name} is resumed`)
 }
 
 async function remove(terminal: Terminal, name: string, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const schedule = await admin.schedules.get(name, options)
+    const schedule = await admin.schedules.get(name, clusterOf(options))
     if (schedule === undefined) throw new Error(`schedule ${name} does not exist`)
     await confirm(terminal, `Delete schedule ${name} of topic ${schedule.topic}?`, options)
-    await admin.schedules.delete(name, options)
+    await admin.schedules.delete(name, { ...clusterOf(options), force: options.force })
   })
   terminal.printError(`schedule ${name} was deleted`)
 }

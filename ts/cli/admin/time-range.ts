@@ -47,6 +47,7 @@ async function queueBounds(
   topic: string,
   brokers: readonly string[] | undefined
 ): Promise<readonly Omit<QueueStats, 'lastUpdateTimestamp'>[]> {
+  if (brokers?.length === 0) return []
   try {
     return (await admin.topics.stats(topic, { brokers })).queues
   } catch (error) {

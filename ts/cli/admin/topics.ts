@@ -141,7 +141,7 @@ function hasBothCounts({ readQueues, writeQueues }: Options): boolean {
 async function list(terminal: Terminal, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
     const load = async (report: ReportGap): Promise<ListedTopic[]> => {
-      const names = await admin.topics.list(options)
+      const names = await admin.topics.list({ cluster: options.cluster, all: options.all === true })
       const found = new Map<string, [BrokerData, TopicConfig][]>(names.map(name => [name, []]))
       const add = async (data: BrokerData, address: string): Promise<void> => {
         for await (const config of admin.topics.configs(address)) found.get(config.topic)?.push([data, config])
@@ -279,22 +279,8 @@ function changeOf(options: Options): QueueChangeOptions {
 
 async function create(terminal: Terminal, topic: string, options: Options): Promise<void> {
   if (options.static) return putStatic(terminal, topic, options)
-  await withAdmin(terminal, options, async admin => {
-    await admin.topics.create(topic, settingsOf(options), changeOf(options))
-    await warnOfUnreadQueues(terminal, admin, topic, options)
-  })
+  await withAdmin(terminal, options, admin => admin.topics.create(topic, settingsOf(options), changeOf(options)))
   terminal.printError(`topic ${topic} was created`)
-}
-
-/** It asks the brokers, because a count that is not given keeps its value, and the route may be outdated. */
-async function warnOfUnreadQueues(terminal: Terminal, admin: Admin, topic: string, options: Options): Promise<void> {
-  if (options.readQueues === undefined && options.writeQueues === undefined) return
-  const { unreadQueueFindings } = await import('../../doctor/topic.js')
-  const route = await unlessRefused(admin.topics.wholeRoute(topic))
-  const configs = await unlessRefused(configsOf(admin, topic, route?.brokerDatas ?? []))
-  for (const { what, advice } of unreadQueueFindings(topic, configs ?? [])) {
-    terminal.printErrorWrapped(`warning: ${what}, so no consumer gets their messages; run ${advice}`)
-  }
 }
 
 async function putStatic(terminal: Terminal, topic: string, options: Options): Promise<void> {
@@ -314,15 +300,11 @@ async function update(terminal: Terminal, topic: string, options: Options): Prom
     throw new Error('no settings were given; --help lists them')
   const { retentionMs } = changes
   if (retentionMs !== undefined) {
-    return withAdmin(terminal, options, async admin => {
-      await changeRetention(terminal, admin, topic, { ...changes, retentionMs }, changeOf(options), options)
-      await warnOfUnreadQueues(terminal, admin, topic, options)
-    })
+    return withAdmin(terminal, options, admin =>
+      changeRetention(terminal, admin, topic, { ...changes, retentionMs }, changeOf(options), options)
+    )
   }
-  await withAdmin(terminal, options, async admin => {
-    await admin.topics.update(topic, changes, changeOf(options))
-    await warnOfUnreadQueues(terminal, admin, topic, options)
-  })
+  await withAdmin(terminal, options, admin => admin.topics.update(topic, changes, changeOf(options)))
   terminal.printError(`topic ${topic} was changed`)
 }
 
@@ -340,7 +322,7 @@ async function remove(terminal: Terminal, topic: string, options: Options): Prom
     const also = waiting === undefined ? '' : `, ${waitingText(waiting)}`
     const inFlight = inFlightText(await countInFlight(admin, topic))
     await confirm(terminal, `Delete topic ${topic} with ${grouped(messages)} messages${also}${inFlight}?`, options)
-    await admin.topics.delete(topic, options)
+    await admin.topics.delete(topic, { cluster: options.cluster })
     terminal.printError(
       `topic ${topic} was deleted${waiting === undefined ? '' : `, with ${waitingText(waiting)}`}${inFlight}`
     )
