@@ -29,6 +29,7 @@ const EVERYWHERE = new Set([
   'abort-listeners',
   'heap',
   'home-directory',
+  'time',
   'timers',
   'invariants',
   'event-loop',

@@ -250,8 +250,7 @@ export class MessageStore {
   /** Adds a message to a put, and returns the fields of its head. */
   #write(writer: PutWriter, message: object, nowMs: number): HeadFields {
     const { content } = writer
-    content.read(message, nowMs)
-    const head: HeadFields = message
+    const head: HeadFields = content.read(message, nowMs)
     const { queueId = 0 } = head
     checkQueue(content.topic, queueId)
     writer.write(this.#topics.get(content.topic) ?? this.#addTopic(content.topic), queueId, head, nowMs)

@@ -63,12 +63,15 @@ export class PutContent {
     return start + this.#plain.writeTo(buffer, start)
   }
 
-  /** @throws InvalidArgumentError if the message is invalid, or has a field that needs a broker */
-  read(given: object, nowMs: number): void {
+  /**
+   * @returns the object with the fields of the record's head
+   * @throws InvalidArgumentError if the message is invalid, or has a field that needs a broker
+   */
+  read(given: object, nowMs: number): object {
     checkObject('message', given)
-    if (given.constructor === Object && this.#readPlain(given as StoreMessage, nowMs)) return
-    const properties =
-      given instanceof MessageExt ? this.#readCopy(given) : this.#readMessage(withSpreadFields(given as StoreMessage))
+    if (given.constructor === Object && this.#readPlain(given as StoreMessage, nowMs)) return given
+    const whole = withSpreadFields(given)
+    const properties = given instanceof MessageExt ? this.#readCopy(given) : this.#readMessage(whole as StoreMessage)
     this.msgId = properties.get(MessageConst.UNIQ_KEY) ?? uniqueId(uniqueIdHead(nowMs), nextUniqueCount())
     this.waits = (properties.get(MessageConst.WAIT) ?? 'true').toLowerCase() === 'true'
     let text = encodeProperty(MessageConst.UNIQ_KEY, this.msgId)
@@ -77,6 +80,7 @@ export class PutContent {
       if (!isImplied) text += encodeProperty(name, value)
     }
     this.#properties = text
+    return whole
   }
 
   /** Reads a message as a plain send does. Returns false, before any serializer runs, if it needs a closer look. */

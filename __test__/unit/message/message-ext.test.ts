@@ -141,7 +141,7 @@ describe('MessageExt over a record written by Java', () => {
     const buffer = recordsAt([41])
     const message = new MessageExt(buffer, 0, FROM)
     const copy = message.clone()
-    assert.equal(message.body.buffer, buffer.buffer)
+    assert.equal(message.bodyView.buffer, buffer.buffer)
     buffer.fill(0)
     assert.equal(copy.body.toString(), 'hello')
     assert.equal(copy.topic, 'TopicTest')

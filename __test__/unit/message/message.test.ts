@@ -74,7 +74,7 @@ describe('Message', () => {
     assert.ok(delayed(message => (message.delayTimeLevel = 1)))
     assert.ok(delayed(message => (message.delayTimeMs = 1)))
     assert.ok(delayed(message => (message.delayTimeSec = 1)))
-    assert.ok(delayed(message => (message.deliverTimeMs = 1)))
+    assert.ok(delayed(message => (message.deliverTimeMs = 2e12)))
     assert.throws(() => delayed(message => (message.delayTimeLevel = -1)), InvalidArgumentError)
   })
 
@@ -83,9 +83,9 @@ describe('Message', () => {
     [{ delayTimeSec: 3 }, 'TIMER_DELAY_SEC', '3'],
     [{ delayTimeMs: 4 }, 'TIMER_DELAY_MS', '4'],
     [{ delayMs: 5 }, 'TIMER_DELAY_MS', '5'],
-    [{ deliverTimeMs: 6 }, 'TIMER_DELIVER_MS', '6'],
-    [{ deliverAt: 7 }, 'TIMER_DELIVER_MS', '7'],
-    [{ deliverAt: new Date(8) }, 'TIMER_DELIVER_MS', '8']
+    [{ deliverTimeMs: 6e12 }, 'TIMER_DELIVER_MS', '6000000000000'],
+    [{ deliverAt: 7e12 }, 'TIMER_DELIVER_MS', '7000000000000'],
+    [{ deliverAt: new Date(8e12) }, 'TIMER_DELIVER_MS', '8000000000000']
   ] as const) {
     it(`says ${name} for ${JSON.stringify(init)}`, () => {
       const message = new Message({ topic: 'T', body: 'b', ...init })
@@ -97,12 +97,12 @@ describe('Message', () => {
     assert.throws(() => new Message({ topic: 'T', body: 'b', delayMs: 5, delayTimeLevel: 1 }), /one delay/)
     assert.throws(() => new Message({ topic: 'T', body: 'b', deliverAt: new Date(Number.NaN) }), InvalidArgumentError)
     const message = new Message({ topic: 'T', body: 'b', delayMs: 5 })
-    assert.throws(() => (message.deliverTimeMs = 1), /deliverTimeMs cannot be combined with delayMs/)
+    assert.throws(() => (message.deliverTimeMs = 2e12), /deliverTimeMs cannot be combined with delayMs/)
     assert.throws(() => new Message({ topic: 'T', body: 'b', delayMs: -1 }), /: delayMs must be/)
     message.delayTimeMs = 0
     assert.equal(message.delayed, false)
-    message.deliverTimeMs = 1
-    assert.equal(message.deliverTimeMs, 1)
+    message.deliverTimeMs = 2e12
+    assert.equal(message.deliverTimeMs, 2e12)
   })
 
   it('is copied with further properties, and stays as it is', () => {

@@ -62,6 +62,8 @@ describe('the JSON serializer', () => {
   it('refuses what JSON cannot express', () => {
     for (const wrong of [undefined, () => 1, Symbol('s')])
       assert.throws(() => serialize(wrong, 'T'), InvalidArgumentError)
-    assert.throws(() => serialize(1n, 'T'), TypeError)
+    const cycle: unknown[] = [1n]
+    cycle.push(cycle)
+    assert.throws(() => serialize(cycle, 'T'), TypeError)
   })
 })

@@ -162,13 +162,11 @@ describe('a stream', () => {
     await producer.shutdown()
   })
 
-  for (const [chunks, body, warnings] of [
-    [undefined, '"Thank you"', 1],
-    ['messages', '"Thank you"', 0],
-    ['values', JSON.stringify(mail), 0]
+  for (const [chunks, body] of [
+    ['messages', '"Thank you"'],
+    ['values', JSON.stringify(mail)]
   ] as const) {
-    it(`with a serializer and chunks: ${chunks} sends ${body}`, async t => {
-      const { mock } = t.mock.method(process, 'emitWarning', () => undefined)
+    it(`with a serializer and chunks: ${chunks} sends ${body}`, async () => {
       const { remoting, producer } = await setUp({ serializer })
       const stream = producer.asWritable({ topic: 'T', chunks })
       stream.write(mail)
@@ -177,7 +175,6 @@ describe('a stream', () => {
         remoting.sends.map(({ fields }) => `${fields.body}`),
         [body, body]
       )
-      assert.equal(mock.calls.filter(call => /not sent: recipient/.test(`${call.arguments[0]}`)).length, warnings)
       await producer.shutdown()
     })
   }

@@ -95,7 +95,7 @@ describe('wrong arguments of a send', () => {
       maxOffset: [[null], [{ topic: 'T' }]],
       searchOffset: [
         [new MessageQueue('T', 'a', 0), NaN],
-        [new MessageQueue('T', 'a', 0), 1.5]
+        [new MessageQueue('T', 'a', 0), 'soon']
       ],
       recallMessage: [
         ['T', undefined],
@@ -125,11 +125,11 @@ describe('wrong arguments of a send', () => {
   it('are told by messages', () => {
     const wrong: object[] = [
       { tags: 5 },
-      { tags: null },
+      { tags: false },
       { keys: 5 },
-      { keys: null },
+      { keys: false },
       { keys: [5] },
-      { properties: null },
+      { properties: false },
       { properties: 'abc' },
       { flag: 'a' },
       { flag: NaN },
