@@ -54,7 +54,7 @@ export class StartOffset {
     this.#instance = instance
     this.#config = config
     this.#offsets = offsets
-    this.#timestampMs = startsAtTimestamp ? Math.ceil(consumeTimestamp) : undefined
+    this.#timestampMs = startsAtTimestamp ? Math.max(0, consumeTimestamp) : undefined
     this.#pins = new Pins(routes, offsets, { explicitCommit, startsAtTimestamp })
     this.#retryTopic = retryTopic
     this.#ageContext = { routes, pins: this.#pins, report, startsAtMs: this.#timestampMs }
