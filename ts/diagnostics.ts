@@ -1,7 +1,7 @@
 import type { Channel } from 'node:diagnostics_channel'
 import { tracingChannel } from 'node:diagnostics_channel'
-import { excerpt, withExcerpts } from './errors.js'
-import { isError } from './realm.js'
+import { RocketMQError, excerpt, withExcerpts } from './errors.js'
+import { causesOf, withCauses, withoutUrlSecrets } from './thrown.js'
 
 /**
  * Called with a background error, which no caller is waiting for.
@@ -37,7 +37,9 @@ export function describeFault(error: Error, doing: string, failed: FailedMessage
     value === undefined ? [] : `${name}=${name === 'keys' ? JSON.stringify(value) : value}`
   )
   const details = fields.length === 0 ? '' : ` [${fields.map(excerpt).join(', ')}]`
-  return `${doing}: ${withExcerpts(String(error.message))}${details}`
+  // The errors of this package have the relevant part of their causes in their messages.
+  const text = error instanceof RocketMQError ? error.message : withoutUrlSecrets(withCauses(error))
+  return `${doing}: ${withExcerpts(text)}${details}`
 }
 
 /** A logger with pino's signature: structured fields, then the message. A winston logger is adapted automatically. */
@@ -92,7 +94,8 @@ export function warningReporter(): ErrorReporter {
 }
 
 function detailOf(error: Error): string {
-  return isError(error.cause) ? `because: ${error.cause.message}` : ''
+  const [cause] = error instanceof RocketMQError ? causesOf(error) : []
+  return cause === undefined ? '' : `because: ${withExcerpts(withoutUrlSecrets(withCauses(cause)))}`
 }
 
 /** Warns of a likely mistake in the application: through its logger, or without one as a process warning. */

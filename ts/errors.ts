@@ -6,7 +6,10 @@
 import type Long from 'long'
 import { type RefusalCause, causeOf, quotaOf } from './causes.js'
 import { asArgument } from './format.js'
-import { isDate, isError } from './realm.js'
+import { isDate } from './realm.js'
+import { toError } from './thrown.js'
+
+export { toError }
 
 /** All values of `RocketMQError.code`. Branch on these, not on error messages. */
 export type ErrorCode =
@@ -346,15 +349,6 @@ export class AbortedError extends RocketMQError {
 /** This package or the broker does not support the operation. */
 export class NotSupportedError extends RocketMQError {
   readonly code = 'RMQ_NOT_SUPPORTED'
-}
-
-/** Wraps whatever was thrown so that callers always see an Error. */
-export function toError(thrown: unknown): Error {
-  return isError(thrown)
-    ? thrown
-    : new ProtocolError(
-        `a value that is not an Error was thrown: ${typeof thrown === 'string' ? thrown : quoted(thrown)}`
-      )
 }
 
 /**

@@ -22,6 +22,7 @@ const LAYERS = [
 /** May be imported from anywhere. */
 const EVERYWHERE = new Set([
   'errors',
+  'thrown',
   'exposure',
   'causes',
   'options',

@@ -1,8 +1,9 @@
 /** What a thread handler and its threads post to each other. */
-import { NonRetryableError } from '../consumer/listener/non-retryable-error.js'
-import { quoted, toError } from '../errors.js'
+import { NonRetryableError, isNonRetryable } from '../consumer/listener/non-retryable-error.js'
+import { toError } from '../errors.js'
 import type { PlainMessage } from '../message/plain-message.js'
 import { isError } from '../realm.js'
+import { firstFailureOf, withCauses } from '../thrown.js'
 
 /** Limits for encoding an error, whose causes may form a cycle and whose `errors` may be a long list. */
 const MAX_DEPTH = 4
@@ -30,30 +31,31 @@ interface EncodedError {
   readonly message: string
   readonly stack: string | undefined
   readonly code: string | number | undefined
-  readonly isNonRetryable: boolean
+  readonly isFinal: boolean
   readonly cause: EncodedError | string | undefined
   readonly errors: readonly (EncodedError | string)[] | undefined
 }
 
 export function encodeError(thrown: unknown, depth = 0): EncodedError {
-  const error: Error & { code?: unknown; errors?: unknown } = toError(thrown)
+  const whole = toError(thrown)
+  const error: Error & { code?: unknown; errors?: unknown } = firstFailureOf(whole)
   const { code, cause, errors } = error
   const inner = (each: unknown): EncodedError | string =>
-    typeof each === 'string' ? each : isError(each) ? encodeError(each, depth + 1) : quoted(each)
+    isError(each) ? encodeError(each, depth + 1) : withCauses(each, depth + 1)
   return {
     name: String(error.name),
-    message: String(error.message),
+    message: String(whole.message),
     stack: typeof error.stack === 'string' ? error.stack : undefined,
     code: typeof code === 'string' || typeof code === 'number' ? code : undefined,
-    isNonRetryable: error instanceof NonRetryableError,
+    isFinal: isNonRetryable(error),
     cause: depth < MAX_DEPTH && cause !== undefined ? inner(cause) : undefined,
     errors: depth < MAX_DEPTH && Array.isArray(errors) ? errors.slice(0, MAX_PARTS).map(inner) : undefined
   }
 }
 
-export function decodeError({ name, message, stack, code, isNonRetryable, cause, errors }: EncodedError): Error {
+export function decodeError({ name, message, stack, code, isFinal, cause, errors }: EncodedError): Error {
   const inner = (each: EncodedError | string): Error | string => (typeof each === 'string' ? each : decodeError(each))
-  const error = new (isNonRetryable ? NonRetryableError : Error)(message, cause ? { cause: inner(cause) } : undefined)
+  const error = new (isFinal ? NonRetryableError : Error)(message, cause ? { cause: inner(cause) } : undefined)
   const parts = errors && { errors: errors.map(inner) }
   return Object.assign(error, { name, stack: stack ?? `${name}: ${message}` }, code !== undefined && { code }, parts)
 }

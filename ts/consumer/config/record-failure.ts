@@ -1,20 +1,18 @@
 import type { ErrorReporter } from '../../diagnostics.js'
-import { ConfigError, ProtocolError, quoted, toError } from '../../errors.js'
+import { ConfigError, quoted, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
 import { isError } from '../../realm.js'
+import { firstFailureOf, withCauses, withoutUrlSecrets } from '../../thrown.js'
+import { catchRejection, checkSynchronous } from './synchronous.js'
 
-/** They bound the work for a cycle of causes, and for a long list of errors. */
+/** It bounds the work for a cycle of causes. */
 const MAX_DEPTH = 4
-const MAX_PARTS = 4
 /** In bytes. It leaves room for the largest failure, and for what a broker adds to a retry. */
 const MAX_PROPERTIES_WITH_STACK = 20 * 1024
 /** A line of a stack as V8 writes it: it ends with a position, or with a word such as `(<anonymous>)`. */
 const FRAME = /^ {4}at .*(?::\d+|\)|<anonymous>)$/gm
-/** The password of a URL, which may have an unescaped `@` or `/`. Digits before a path are a port. */
-const URL_PASSWORD = /(:\/\/[^\s/:@]{0,256}:)(?!\d+[/?#])[^\s"']{1,512}(?=@)/g
-const SECRET_PARAMETER = /([?&;][\w.-]{0,40}(?:password|pwd|secret|token|api[_-]?key|signature)=)[^\s&;"']+/gi
 
 /**
  * Returns the name and message to store as a failure's reason, or undefined to store none. A stack is stored only if it
@@ -27,6 +25,7 @@ export type FailureRedactor = (
 
 /** @throws ConfigError if the option is neither a boolean nor a function */
 export function parseRecordFailure(key: string, given: boolean | FailureRedactor): boolean | FailureRedactor {
+  checkSynchronous(`option ${key}`, given)
   if (typeof given === 'boolean' || typeof given === 'function') return given
   throw new ConfigError(`option ${key} must be true, false or a function that redacts the error, not ${quoted(given)}`)
 }
@@ -50,6 +49,7 @@ export function failureOf(
     const reason = recordFailure === true ? reasonOf(error) : recordFailure(error, message)
     if (reason === undefined) return undefined
     if (typeof reason?.name !== 'string' || typeof reason.message !== 'string') {
+      catchRejection(reason)
       throw new ConfigError(`option recordFailure must return { name, message } or undefined, not ${quoted(reason)}`)
     }
     // A redactor may return the error itself, whose stack repeats a message that it has changed.
@@ -66,19 +66,15 @@ export function failureOf(
   }
 }
 
-/** Drivers and `fetch()` quote the URL that has failed, and everybody who reads the dead letters would see it. */
-function withoutUrlSecrets(text: string): string {
-  return text.replace(URL_PASSWORD, '$1***').replace(SECRET_PARAMETER, '$1***')
-}
-
 function reasonOf(error: Error): ReturnType<FailureRedactor> {
-  const parts = [framesOf(error)]
-  let { cause } = error
+  const first = firstFailureOf(error)
+  const parts = [framesOf(first)]
+  let { cause } = first
   for (let depth = 0; depth < MAX_DEPTH && isError(cause); depth++, { cause } = cause) {
     const frames = framesOf(cause)
     if (frames !== '') parts.push(`caused by ${String(cause.name)}`, frames)
   }
-  return { name: String(error.name), message: withCauses(error), stack: parts.join('\n').trim() }
+  return { name: String(first.name), message: withCauses(error), stack: parts.join('\n').trim() }
 }
 
 function framesOf(error: Pick<Error, 'stack' | 'message'>): string {
@@ -99,19 +95,4 @@ function framesOf(error: Pick<Error, 'stack' | 'message'>): string {
 function hasRoomForStack({ properties }: MessageExt): boolean {
   const own = [...properties].filter(([name]) => name !== MessageConst.FAILURE)
   return Buffer.byteLength(own.flat().join(' ')) <= MAX_PROPERTIES_WITH_STACK
-}
-
-/** `fetch()` always says "fetch failed", and a failed connection to a host with several addresses says nothing itself. */
-function withCauses(error: Error | string, depth = 0): string {
-  if (typeof error === 'string') return error
-  const own = String(error.message)
-  // The message of `JSON.parse()` quotes the body, which must not reach logs by way of `doctor`.
-  const isUnreadableBody = error instanceof ProtocolError && isError(error.cause) && error.cause.name === 'SyntaxError'
-  if (depth === MAX_DEPTH || isUnreadableBody) return own
-  const { errors } = error as Partial<AggregateError>
-  const inner = [...(Array.isArray(errors) ? errors.slice(0, MAX_PARTS) : []), error.cause].filter(
-    each => isError(each) || typeof each === 'string'
-  )
-  const added = new Set(inner.map(each => withCauses(each, depth + 1)).filter(text => !own.includes(text)))
-  return [own, [...added].join('; ')].filter(text => text !== '').join(': ')
 }

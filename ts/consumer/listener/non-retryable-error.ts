@@ -1,3 +1,5 @@
+import { firstFailureOf } from '../../thrown.js'
+
 /**
  * Throw it from a listener when a retry cannot help. The messages of the call become dead letters immediately, with this
  * error as their `failure`. A subclass is recorded under its own name.
@@ -26,5 +28,6 @@ export function declareNonRetryable(error: Error): Error {
 
 /** Whether a listener's result makes its messages dead letters immediately. */
 export function isNonRetryable(result: string | Error): boolean {
-  return typeof result !== 'string' && (result instanceof NonRetryableError || declared.has(result))
+  if (typeof result === 'string') return false
+  return [result, firstFailureOf(result)].some(error => error instanceof NonRetryableError || declared.has(error))
 }
