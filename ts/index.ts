@@ -133,7 +133,7 @@ export type { RateLimitOptions } from './consumer/config/rate-limit.js'
 export type { FailureRedactor } from './consumer/config/record-failure.js'
 export type { SendBackOptions } from './consumer/member/group-member.js'
 export { NonRetryableError } from './consumer/listener/non-retryable-error.js'
-export type { RetryOptions } from './consumer/config/retry.js'
+export type { Duration, RetryOptions } from './consumer/config/retry.js'
 export type { OffsetStorage, StoredOffset } from './consumer/config/offset-storage.js'
 export type {
   ConsumeMessageContext,

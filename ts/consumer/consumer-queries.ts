@@ -4,11 +4,13 @@ import { queueWithNamespace, queueWithoutNamespace, wrapNamespace } from '../cli
 import { checkQueue, fetchSubscribeQueues, maxOffset, minOffset, searchOffset } from '../client/queue-queries.js'
 import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkTopic } from '../client/validators.js'
+import { checkOptionNames } from '../options.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { AnyTopic, NameOr } from '../message/typed-topic.js'
 import { nameOf } from '../message/typed-topic.js'
 import { type TimeLike, epochMs } from '../time.js'
+import { checkOptions, signalIn } from './config/call-arguments.js'
 import type { PushConsumerConfig } from './config/options.js'
 import { GroupConsumer } from './member/group-consumer.js'
 import type { GroupMember } from './member/group-member.js'
@@ -45,13 +47,17 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
   ): Promise<MessageQueue[]> {
     checkTopic(nameOf(topic))
     const { instance, config } = this.running()
-    const queues = await fetchSubscribeQueues(instance, wrapNamespace(config.namespace, nameOf(topic)), options.signal)
+    const queues = await fetchSubscribeQueues(
+      instance,
+      wrapNamespace(config.namespace, nameOf(topic)),
+      signalIn('fetchSubscribeMessageQueues()', options)
+    )
     return queues.map(mq => queueWithoutNamespace(config.namespace, mq))
   }
 
   /** Returns the first offset of a queue that was stored at or after a time. @throws as {@link maxOffset} */
   async searchOffset(mq: MessageQueue, time: TimeLike, options: { signal?: AbortSignal } = {}): Promise<Long> {
-    return searchOffset(this.running().instance, this.#onWire(mq), time, options.signal)
+    return searchOffset(this.running().instance, this.#onWire(mq), time, signalIn('searchOffset()', options))
   }
 
   /**
@@ -61,12 +67,12 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    * @throws BrokerError, ConnectionError, TimeoutError, AbortedError, ClientStateError
    */
   async maxOffset(mq: MessageQueue, options: { signal?: AbortSignal } = {}): Promise<Long> {
-    return maxOffset(this.running().instance, this.#onWire(mq), options.signal)
+    return maxOffset(this.running().instance, this.#onWire(mq), signalIn('maxOffset()', options))
   }
 
   /** Returns the offset of the oldest message that a queue still has. @throws as {@link maxOffset} */
   async minOffset(mq: MessageQueue, options: { signal?: AbortSignal } = {}): Promise<Long> {
-    return minOffset(this.running().instance, this.#onWire(mq), options.signal)
+    return minOffset(this.running().instance, this.#onWire(mq), signalIn('minOffset()', options))
   }
 
   /**
@@ -85,7 +91,7 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
       instance,
       wrapNamespace(config.namespace, nameOf(topic)),
       msgId,
-      checkedSignal(options.signal)
+      signalIn('viewMessage()', options)
     )
     return found && messageWithoutNamespace(found, config.namespace)
   }
@@ -101,6 +107,8 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
     options: QueryMessageOptions = {}
   ): Promise<MessageExt[]> {
     const { instance, config } = this.running()
+    checkOptions('queryMessage()', '{ maxNum, begin, end }', options)
+    checkOptionNames('queryMessage()', { maxNum: true, begin: true, end: true, signal: true }, options)
     const { maxNum = 32, begin = 0, end = Number.MAX_SAFE_INTEGER, signal } = options
     const query = { key, maxNum, beginTimestamp: epochMs('begin', begin), endTimestamp: epochMs('end', end) }
     const found = await findMessagesByKey(

@@ -7,6 +7,7 @@ import { ConfigError, InvalidArgumentError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ConsumerQueries } from './consumer-queries.js'
+import { checkWholeConsumer } from './config/call-arguments.js'
 import type { InferredDeserializer, Received, TypedMessage } from './config/deserializer.js'
 import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-member.js'
 import { Membership } from './member/membership.js'
@@ -25,18 +26,18 @@ import type { MessageSelector } from './subscription/message-selector.js'
 import type { OptionsWith, PushConsumerConfig, PushConsumerOptions } from './config/options.js'
 import { readPushConsumerOptions } from './config/options.js'
 import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResult } from './listener/orderly-types.js'
-import { SUB_ALL } from './subscription/subscription.js'
+import { SUB_ALL, checkOneTopic } from './subscription/subscription.js'
 import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurrently } from './listener/types.js'
 import { deadLetterTopicOf } from '../message/topics.js'
 import type { AnyTopic, ByTopic, NameOr, TagOf, TopicDefinition, TopicMessage } from '../message/typed-topic.js'
 import { isDefinition, nameOf } from '../message/typed-topic.js'
 import type { CheckedResult } from './listener/results.js'
 import type { FilterOf, TagFilter } from './subscription/defined-topics.js'
-import { subscriptionOf } from './subscription/defined-topics.js'
+import { definedTagsOf, subscriptionOf } from './subscription/defined-topics.js'
 import type { FallbackMessage, HandledMessage, HandlersOf, PartialOption } from './listener/topic-handlers.js'
 import { coverTopic, typedHandlers } from './listener/topic-handlers.js'
 
-type Expression = string | null | MessageSelector | undefined
+type Expression = string | readonly string[] | null | MessageSelector | undefined
 type Handler<Value, Context, Result, Status> = ((message: Received<Value>, context: Context) => Result) &
   CheckedResult<Result, Status>
 type Concurrent<Value, Result> = Handler<Value, ConsumeConcurrentlyContext, Result, ListenerResult>
@@ -124,17 +125,17 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members
-   * of a group should have the same filter on a topic, and on Apache's broker the same topics.
+   * Subscribes to a topic, before or after `start()`. A running consumer changes its filter with another call. All
+   * members of a group should have the same filter on a topic, and on Apache's broker the same topics.
    *
    * This form follows Java's client, and passes the messages to the listener of {@link registerMessageListener}. The
    * preferred form is `subscribe(topic, tags, handler)`, with a topic from `defineTopic()` for typed messages.
    *
-   * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}.
-   *   `TagA,TagB` is a single tag, and causes a warning. If a broker rejects a selector, `start()` fails; a running
-   *   consumer reports it to `onError`
+   * @param expression `*` or null for all messages, tags as in `TagA || TagB` or as a list, or a
+   *   {@link MessageSelector}. A tag with a space, a comma or the like goes in double quotes. If a broker rejects a
+   *   selector, `start()` fails; a running consumer reports it to `onError`
    * @throws InvalidArgumentError if the topic or the expression is invalid
-   * @throws ConfigError if the consumer is running and has no listener for the topic
+   * @throws ConfigError before `start()` if the topic has another subscription, and afterwards if it has no listener
    */
   subscribe(topic: string, expression?: Expression): void
   /**
@@ -146,10 +147,10 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * ```
    *
    * All handlers and the listener must be of one kind: concurrent, ordered by queue, or ordered by key. A topic has one
-   * handler: a call that replaces it with another, or with none, reports a `ConfigError`.
+   * handler: to replace it, call {@link unsubscribe} first.
    *
    * @throws InvalidArgumentError if the topic, the expression or the handler is invalid
-   * @throws ConfigError if the consumer is running and the handler is of another kind
+   * @throws ConfigError if the topic has another handler, or the consumer is running and this one is of another kind
    */
   subscribe(
     topic: string,
@@ -291,17 +292,23 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     third?: unknown,
     options?: OrderlyOptions<never>
   ): void {
+    checkOneTopic(nameOf(topic))
     if (typeof selection === 'function') {
       throw new InvalidArgumentError(`a handler needs an expression: subscribe(topic, '*', handler)`)
     }
     if (!isByTag(selection)) {
+      if (third === undefined && options !== undefined) {
+        throw new InvalidArgumentError(
+          `subscribe() has options, but no handler: subscribe(topic, '*', handler, options)`
+        )
+      }
       const handlers = third === undefined ? undefined : parseHandler(nameOf(topic), third)
       return this.#subscribe(topic, selection as TagFilter<string>, handlers, options)
     }
     if (typeof third === 'function') {
       throw new InvalidArgumentError(`subscribe() takes handlers by tag, or an expression and a handler, but not both`)
     }
-    const handlers = parseTagHandlers(nameOf(topic), selection)
+    const handlers = parseTagHandlers(nameOf(topic), selection, definedTagsOf(topic))
     const given = third as OrderlyOptions<never> | undefined
     if (!isDefinition(topic)) return this.#subscribe(topic, expressionOf(handlers), handlers, given)
     const { expression, orderly } = coverTopic(topic, handlers, given)
@@ -347,17 +354,21 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   ): void {
     const subscription = subscriptionOf(this.#config, topic, expression)
     const name = withoutNamespace(this.#config.namespace, subscription.topic)
-    // After `unsubscribe()` a handler only stays for late retries.
-    const wasSubscribed = this.#membership.subscriptions.has(subscription.topic)
     const bound = handlers && isDefinition(topic) ? typedHandlers(topic, handlers, subscription.tagsSet) : handlers
-    const isReplaced = this.#listeners.setHandlers(name, bound, options)
-    this.#listeners.definitions.set(topic, this.#config.namespace, hasFallback)
+    const listeners = this.#listeners
+    const isSame = listeners.definitions.has(topic) && listeners.hasHandlers(name, bound, options)
+    this.#membership.checkFirst(subscription, isSame)
+    // After `unsubscribe()` a handler only stays for late retries.
+    if (this.#membership.subscriptions.has(subscription.topic) && listeners.displaces(name, bound)) {
+      throw new ConfigError(
+        `topic ${name} already has a handler in group ${this.#config.consumerGroup}: subscribe once with a handler ` +
+          'for each tag, as in { A: first, B: second }, pass the same function to change only the filter, or call ' +
+          'unsubscribe() first to replace it'
+      )
+    }
+    listeners.setHandlers(name, bound, options)
+    listeners.definitions.set(topic, this.#config.namespace, hasFallback)
     this.#membership.subscribe(subscription)
-    if (!wasSubscribed || !isReplaced) return
-    const text =
-      `topic ${name} already has a handler in group ${this.#config.consumerGroup}; this call replaces it and its expression: ` +
-      'subscribe once with a handler for each tag, as in { A: first, B: second }, or call unsubscribe() first to replace it on purpose'
-    this.#membership.lifecycle.status.report(new ConfigError(text), `subscribing to ${name}`)
   }
 
   /** Ends the subscription to a topic. */
@@ -367,14 +378,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 
   /**
    * Sets the listener, which gets batches of up to `consumeMessageBatchMaxSize` messages. Pass `{ orderly: ... }` to
-   * preserve order. It serves every topic that has no handler of its own. A second call replaces the listener and
-   * reports a `ConfigError`. Each batch is from one queue, and does not wait for further messages. Prefer
+   * preserve order. It serves every topic that has no handler of its own. Without `orderly`, returning a
+   * `ConsumeOrderlyStatus` is a failure. Each batch is from one queue, and does not wait for further messages. Prefer
    * {@link subscribe} with a handler, or {@link subscribeBatches}.
    *
    * A message whose body cannot be decompressed is reported and dead-lettered (with `BROADCASTING`, dropped) without a
    * call.
    *
-   * @throws ClientStateError after `start()`
+   * @throws ClientStateError after `start()`; ConfigError if the consumer has another listener
    */
   registerMessageListener(
     listener: (...given: Parameters<MessageListenerConcurrently<Received<Value>>>) => Promised<ListenerResult>
@@ -408,7 +419,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * consumer.eachMessage(async message => ship(message.json()))
    * ```
    *
-   * @throws ClientStateError after `start()`
+   * @throws ClientStateError after `start()`; ConfigError if the consumer has another listener
    */
   eachMessage(
     listener: (message: Received<Value>, context: ConsumeConcurrentlyContext) => Promised<ListenerResult>
@@ -476,11 +487,13 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @param _none there are no parameters. This type lets a subclass have a `pause()` with its own
    */
   pause(..._none: never[]): void {
+    checkWholeConsumer('pause()', _none)
     this.#gate.pause()
   }
 
   /** Ends {@link pause} and {@link suspend}. @throws ClientStateError if the consumer is neither running nor paused */
   resume(): void {
+    checkWholeConsumer('resume()', [...arguments])
     if (this.#gate.resume() && this.state !== ServiceState.RUNNING) return
     const member = this.running()
     member.suspended = false
@@ -504,14 +517,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   #setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): void {
-    this.#membership.lifecycle.checkFresh()
-    if (this.#listeners.setListener(listener, options, takesBatches)) {
-      const error = new ConfigError(
-        `the consumer of group ${this.#config.consumerGroup} already has a listener; the new one replaces it and gets the ` +
-          'messages of all topics: pass a handler to subscribe() for each topic, or branch on message.topic in one listener'
-      )
-      this.#membership.lifecycle.status.report(error, 'setting the message listener')
-    }
+    this.#membership.checkFirstListener(this.#listeners.listener, listener)
+    this.#listeners.setListener(listener, options, takesBatches)
   }
 
   #kind(): ConsumerKind {

@@ -1,4 +1,5 @@
 import type { MessageHandler } from '@nestjs/microservices'
+import { expressionFor } from '../consumer/subscription/tags.js'
 import { ConfigError, quoted } from '../errors.js'
 import { addressOf } from './wire.js'
 
@@ -18,9 +19,9 @@ export class TopicRoutes {
     return [...this.#byTag.values()].some(({ handler }) => !handler.isEventHandler)
   }
 
-  /** Selects only the messages that have a handler. It is sorted, because the members of a group must have the same. */
+  /** Selects only the messages that have a handler. */
   get expression(): string {
-    return this.#byTag.has(undefined) ? '*' : [...this.#byTag.keys()].sort().join(' || ')
+    return this.#byTag.has(undefined) ? '*' : expressionFor(this.#byTag.keys().filter(tag => tag !== undefined))
   }
 
   /** @throws ConfigError if the tag has a route */

@@ -17,9 +17,16 @@ export function lostClassOf(value: unknown): string | undefined {
   add(value)
   for (const part of parts) {
     const name = (Object.getPrototypeOf(part) as object | null)?.constructor?.name ?? 'Object'
-    if (!KEPT.has(name)) return name || 'an unnamed class'
+    if (!KEPT.has(name) && hasMethods(part)) return name || 'an unnamed class'
     if (ArrayBuffer.isView(part)) continue
     for (const inner of isMap(part) || isSet(part) ? part : Object.values(part)) add(inner)
   }
   return undefined
+}
+
+/** A class without methods and accessors only names its fields, and those survive. */
+function hasMethods(instance: object): boolean {
+  const prototype: object = Object.getPrototypeOf(instance)
+  if (Object.getPrototypeOf(prototype) === null) return false
+  return Reflect.ownKeys(prototype).some(key => key !== 'constructor') || hasMethods(prototype)
 }

@@ -1,5 +1,6 @@
 /** The entry point of a thread handler's threads. */
-import { OBSERVABLE, checkNoGenerator, isObservable } from '../consumer/listener/lazy-results.js'
+import { checkHasRun, finished } from '../consumer/listener/lazy-results.js'
+import { checkHandler } from '../consumer/listener/signature.js'
 import { ConfigError } from '../errors.js'
 import type { PlainMessage } from '../message/plain-message.js'
 import { isError } from '../realm.js'
@@ -15,11 +16,11 @@ export default async function run({ url, name, message, withoutValue }: Task): P
     const { buffer, byteOffset, byteLength } = message.body
     const given = { ...message, body: Buffer.from(buffer, byteOffset, byteLength) }
     if (withoutValue !== undefined) refuseValue(given, withoutValue)
-    const result = await handler(given)
+    const result = await finished(handler(given))
     if (isError(result)) throw result
-    // A clone would hide both from the consumer.
-    checkNoGenerator(result)
-    return { result: isObservable(result) ? OBSERVABLE : cloned(result) }
+    // A clone would hide that from the consumer.
+    checkHasRun(result)
+    return { result: cloned(result) }
   } catch (error) {
     return { error: encodeError(error) }
   }
@@ -64,5 +65,6 @@ async function load(url: string, name: string): Promise<(message: PlainMessage) 
     each => typeof each === 'function'
   )
   if (found === undefined) throw new ConfigError(`the module ${url} has no function as its export ${name}`)
+  checkHandler(`the export ${name} of the module ${url}`, found)
   return found as (message: PlainMessage) => unknown
 }

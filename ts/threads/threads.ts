@@ -13,7 +13,6 @@ import { offTheClock, timeoutSignalIn } from '../consumer/listener/call-signals.
 import { consumerOf } from '../consumer/listener/consumer-lookup.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
-import { hasDefinedValue } from '../message/typed-topic.js'
 import type { OptionsInput } from '../options.js'
 import { int, optionalStr, readOptions } from '../options.js'
 import { timers } from '../timers.js'
@@ -49,8 +48,8 @@ const IDLE_MS = 60_000
  * If the module fails to load, the call fails, and the next one loads it in a new thread.
  * Each consumer has its own threads, which end with its shutdown. Calls from outside a consumer share threads that end when idle.
  *
- * A clone does not keep classes such as `URL`. If a topic's definition has put one into `value`, reading `value` in the
- * thread throws a ConfigError. With any other schema the function gets the clone, and the process emits one warning.
+ * A clone does not keep methods. If a schema has put an instance of a class such as `URL` into `value`, reading `value`
+ * in the thread throws a ConfigError.
  *
  * @param module a file URL, or a path, which is relative to the working directory
  * @throws InvalidArgumentError if the file does not exist
@@ -65,21 +64,15 @@ export function threadHandler(
   /** One pool for each consumer, keyed by the shutdown signal that all its calls share. */
   const pools = new WeakMap<AbortSignal, { piscina: Piscina<Task, Outcome>; turns: Turns }>()
   const neverAborted = new AbortController().signal
-  let hasWarned = false
 
   function taskOf(received: MessageExt): Task {
     const message = received.toObject()
-    const isDefined = hasDefinedValue(received)
-    const lost = isDefined || !hasWarned ? lostClassOf(message.value) : undefined
+    const lost = lostClassOf(message.value)
     if (lost === undefined) return { url, name, message }
     const reason =
       `the value of a message of topic ${message.topic} contains an instance of ${lost}, which loses its class on ` +
       'the way to a worker thread; let the schema return plain data, or parse the body in the thread'
-    if (isDefined) return { url, name, message: { ...message, value: undefined }, withoutValue: reason }
-    // Without a definition, programs may rely on the fields that survive.
-    hasWarned = true
-    process.emitWarning(reason)
-    return { url, name, message }
+    return { url, name, message: { ...message, value: undefined }, withoutValue: reason }
   }
 
   return async (message, context = {}) => {

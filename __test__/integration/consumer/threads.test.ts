@@ -53,7 +53,7 @@ export const measure = ({ body }) => ({ length: body.length })
 export const valueOf = ({ value }) => value
 export const scheduleOf = ({ schedule }) => schedule
 export async function* generate() {}
-export const observe = () => new (class { ['@@observable']() {} })()
+export const observe = () => ({ '@@observable': () => ({ subscribe: ({ error }) => error('the Observable has run') }) })
 export function exit() {
   process.exit(3)
 }
@@ -202,10 +202,10 @@ describe('a thread handler', () => {
   }
 
   for (const [exported, message] of [
-    ['generate', /returned a generator/],
-    ['observe', /returned an Observable/]
+    ['generate', /is a generator/],
+    ['observe', /the Observable has run/]
   ] as const) {
-    it(`is reported if it returns work that has not run: ${exported}`, async () => {
+    it(`fails if the work that it returns cannot run, or fails: ${exported}`, async () => {
       await using job = await runJob(exported, exported)
       await until('it is reported', () => job.errors.length > 0)
       assert.match(job.errors[0]!.message, message)
@@ -220,22 +220,22 @@ describe('a thread handler', () => {
     assert.deepEqual(await threadHandler(module, { export: 'measure' })(message!), { length: 4 })
   })
 
-  it('is not given a value that has lost a class without being told', async t => {
+  it('is not given a value that has lost a class without being told', async () => {
     class Money {
       cents = 5
+      get euros(): number {
+        return this.cents / 100
+      }
     }
     await using producer = await startProducer(server)
     await producer.send({ topic: 'Cloned', body: 'null' })
     await using consumer = await TestConsumer.start(server, { topic: 'Cloned' })
     const message = (await consumer.untilReceived(1))[0]!
     const handler = threadHandler(module, { export: 'valueOf' })
-    const warn = t.mock.method(process, 'emitWarning', () => undefined)
 
     // As the option `deserializer` sets it.
     Object.assign(message, { value: new Money() })
-    assert.deepEqual([await handler(message), await handler(message)], [{ cents: 5 }, { cents: 5 }])
-    assert.equal(warn.mock.callCount(), 1)
-    assert.match(String(warn.mock.calls[0]!.arguments[0]), /an instance of Money/)
+    await assert.rejects(handler(message), { code: 'RMQ_CONFIG', message: /an instance of Money/ })
 
     const defined = (value: unknown) =>
       defineTopic('Cloned', { serialize: String, deserialize: () => value }).read(message)

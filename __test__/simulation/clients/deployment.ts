@@ -118,10 +118,11 @@ export class Deployment {
       return reader
     }
     const consumeMode = kind === 'pop' ? 'POP' : 'PULL'
-    const consumeMessageBatchMaxSize = kind === 'batch' ? 3 : 1
-    const consumer = new PushConsumer({ ...options, consumeMode, consumeMessageBatchMaxSize, retry: RETRY })
     // Each deployment changes between single messages and batches that fail in part.
-    if (this.#members++ % 2 === 1) {
+    const hasBatchHandler = this.#members++ % 2 === 1
+    const consumeMessageBatchMaxSize = kind === 'batch' && !hasBatchHandler ? 3 : 1
+    const consumer = new PushConsumer({ ...options, consumeMode, consumeMessageBatchMaxSize, retry: RETRY })
+    if (hasBatchHandler) {
       const orderly = { orderly: { orderly: true }, keyed: { orderly: 'orderingKey' } } as const
       consumer.subscribeBatches(name, expression, (messages, { fail }) => this.#handle(member, messages, fail), {
         maxMessages: 4,

@@ -20,21 +20,23 @@ export function pushClient({ subscriber, options, listener, registry }: Member):
     },
     registry
   )
-  for (const topic of TOPICS) consumer.subscribe(topic, EXPRESSIONS[filter])
 
   const each = async (message: MessageExt, { signal }: { signal: AbortSignal }): Promise<void> => {
     if ((await listener.process([message], signal)) === 0) throw new Error('planned failure')
   }
   if (subscriber.isOrderly) consumer.eachMessage(each, { orderly: kind === 'keyed' ? 'orderingKey' : true })
-  else if (kind !== 'batch') {
-    consumer.eachMessage(each)
-    // These select the same messages as the expressions.
-    if (filter !== 'sql') consumer.subscribe(TOPICS[0], { wanted: each, ...(filter === 'none' && { '*': each }) })
-  } else {
+  else if (kind !== 'batch') consumer.eachMessage(each)
+  else {
     consumer.registerMessageListener(async (messages, context) => {
       context.ackIndex = (await listener.process(messages, context.signal)) - 1
     })
   }
+  if (!subscriber.isOrderly && kind !== 'batch' && filter !== 'sql') {
+    // Its message must not count as done before the promise in its result has ended.
+    const listing = (message: MessageExt, context: { signal: AbortSignal }): unknown => [each(message, context)]
+    // These select the same messages as the expressions.
+    consumer.subscribe(TOPICS[0], { wanted: listing, ...(filter === 'none' && { '*': each }) })
+  } else consumer.subscribe(TOPICS[0], EXPRESSIONS[filter])
   if (kind === 'batch' || kind === 'pop') {
     consumer.subscribeBatches(
       TOPICS[1],
@@ -42,7 +44,7 @@ export function pushClient({ subscriber, options, listener, registry }: Member):
       async (messages, { signal, fail }) => void (await listener.process(messages, signal, fail)),
       { maxMessages: 4, maxWaitMs: 10 }
     )
-  }
+  } else consumer.subscribe(TOPICS[1], EXPRESSIONS[filter])
 
   return {
     consumer,

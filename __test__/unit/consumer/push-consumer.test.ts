@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -72,8 +71,6 @@ function found(offsets: number[]): Partial<PulledBatch> {
   return { code: 0, records: recordsIn(recordsAt(offsets)), nextBeginOffset: next, maxOffset: next }
 }
 
-const unexpected = (_fields: object, message: string): never => assert.fail(message)
-
 describe('the life of a push consumer', () => {
   it('joins, takes its queues, and leaves with its offsets stored', async t => {
     const fixture = setUp(t)
@@ -107,12 +104,6 @@ describe('the life of a push consumer', () => {
     assert.equal(registry.size, 0)
   })
 
-  it('reports a second listener', t => {
-    const { consumer, reports } = setUp(t)
-    consumer.eachMessage(() => undefined)
-    assert.match(reports.join(), /already has a listener/)
-  })
-
   it('has what is subscribed while it starts', async t => {
     const { remoting, consumer } = setUp(t)
     remoting.route({ T: { a: 1 }, U: { a: 1 } })
@@ -121,22 +112,6 @@ describe('the life of a push consumer', () => {
     await started
     assert.match(remoting.requestsOf(RequestCode.HEART_BEAT).at(-1)!.body.toString(), /"topic":"U"/)
     await consumer.shutdown()
-  })
-
-  it('warns its logger, or else the process, of an expression that is hardly one of tags', async () => {
-    const warnings: unknown[] = []
-    const logger = {
-      debug: unexpected,
-      info: unexpected,
-      error: unexpected,
-      warn: (f: object) => void warnings.push(f)
-    }
-    new PushConsumer({ ...OPTIONS, logger }).subscribe('T', 'a,b')
-    assert.deepEqual(warnings, [{ topic: 'T', expression: 'a,b', tags: ['a,b'] }])
-    const warned = once(process, 'warning')
-    new PushConsumer(OPTIONS).subscribe('T', 'a,b')
-    const [warning] = (await warned) as [Error]
-    assert.match(warning.message, /"a,b" for topic T/)
   })
 
   it('starts with offsets that are not readable, and says so', async t => {

@@ -25,7 +25,7 @@ void producer.start().then(() =>
         namesrvAddr,
         consumerGroup: `cold_${process.pid}`,
         consumeFromWhere,
-        consumeTimestamp: new Date()
+        consumeTimestamp: from === 'first' ? undefined : new Date()
       })
       for (const topic of topics) consumer.subscribe(topic, '*', ({ body }) => void onBody(body))
       await consumer.start()

@@ -22,6 +22,7 @@ import type { RateLimit, RateLimitOptions } from './rate-limit.js'
 import { parseRateLimit } from './rate-limit.js'
 import type { FailureRedactor } from './record-failure.js'
 import { parseRecordFailure } from './record-failure.js'
+import { checkSynchronous } from './synchronous.js'
 
 export const CATCH_UP_BATCH_SIZE = 512
 
@@ -86,7 +87,8 @@ const OWN_OPTIONS = {
   allocateMessageQueueStrategy: custom<AllocateMessageQueueStrategy, AllocateMessageQueueStrategy>(
     allocateMessageQueueAveragely,
     (key, given) => {
-      if (typeof given.allocate !== 'function') throw new ConfigError(`option ${key} must have a method allocate`)
+      if (typeof given?.allocate !== 'function') throw new ConfigError(`option ${key} must have a method allocate`)
+      checkSynchronous(`the method allocate of option ${key}`, given.allocate)
       return given
     }
   ),
@@ -117,8 +119,8 @@ const OWN_OPTIONS = {
    */
   whenUnreadable: oneOf(['deadLetter', 'skip', 'fail'], 'deadLetter'),
   /**
-   * Whether only a success status or nothing acknowledges a message. Any other return value of a listener, such as `false`
-   * or `null`, is then reported and counts as a failure. @default false
+   * Whether only a success status or nothing acknowledges a message. Any other return value of a listener, such as
+   * `true` or `null`, is then reported and counts as a failure. @default false
    */
   strictListenerResult: bool(false),
   /** The maximum number of concurrent listener calls. @default 20 */
@@ -132,13 +134,17 @@ const OWN_OPTIONS = {
   consumeMessageBatchMaxSize: int(1, 1, 1_024),
   /**
    * The time limit of a listener call, in minutes. After it, `onError` gets a `ConsumeTimeoutError`. Unless the call is
-   * orderly, its messages are retried and another call can start. This is Java's option; prefer `consumeTimeoutMs`.
+   * orderly, its messages are retried and another call can start. A multiple of 1000 is refused. This is
+   * Java's option; prefer `consumeTimeoutMs`.
    * @default 15
    */
   consumeTimeout: custom<number, number>(15, (key, given) => {
+    if (typeof given === 'number' && given > 0 && given % 1_000 === 0) {
+      throw new ConfigError(`option ${key} is in minutes, and ${given} looks like milliseconds; use consumeTimeoutMs`)
+    }
     if (typeof given === 'number' && given > 0 && given <= MAX_CONSUME_TIMEOUT) return given
     throw new ConfigError(
-      `option ${key} must be a number of minutes above 0, at most ${MAX_CONSUME_TIMEOUT}, not ${String(given)}`
+      `option ${key} must be a number of minutes above 0, at most ${MAX_CONSUME_TIMEOUT}, not ${quoted(given)}`
     )
   }),
   /**
@@ -260,6 +266,7 @@ type ListenerOption =
 export function readPushConsumerOptions(given: PushConsumerOptions): PushConsumerConfig {
   const config = readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS, given)
   if (config.consumeMode === 'POP') checkPopMode(config)
+  checkQueueOptions(config)
   // With `pullInterval`, the size of a pull is the application's rate limit.
   const mayGrow = given.pullBatchSize === undefined && config.pullInterval === 0
   const catchUpBatchSize = mayGrow ? CATCH_UP_BATCH_SIZE : undefined
@@ -284,12 +291,31 @@ export function withPushDefaults(config: Partial<MemberConfig>): MemberConfig & 
 }
 
 /** With POP the broker tracks the group's progress. */
-function checkPopMode({ messageModel, consumeFromWhere, offsetStore }: PushConsumerConfig): void {
+function checkPopMode(config: PushConsumerConfig): void {
   const conflict =
-    (messageModel === MessageModel.BROADCASTING && "messageModel 'BROADCASTING'") ||
-    (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP && "consumeFromWhere 'CONSUME_FROM_TIMESTAMP'") ||
-    (offsetStore !== undefined && 'offsetStore')
+    (config.messageModel === MessageModel.BROADCASTING && "messageModel 'BROADCASTING'") ||
+    (config.consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP &&
+      "consumeFromWhere 'CONSUME_FROM_TIMESTAMP'") ||
+    (config.offsetStore !== undefined && 'offsetStore') ||
+    (config.messageQueueListener !== undefined && 'messageQueueListener') ||
+    (config.allocateMessageQueueStrategy !== allocateMessageQueueAveragely && 'allocateMessageQueueStrategy') ||
+    (config.pullInterval > 0 && 'pullInterval, unlike rateLimit,')
   if (conflict) throw new ConfigError(`option ${conflict} needs consumeMode 'PULL'; POP mode does not support it`)
+}
+
+type QueueOption = 'consumeFromWhere' | 'consumeTimestamp' | 'messageModel' | 'allocateMessageQueueStrategy'
+
+/** @throws ConfigError if an option that decides which messages a member gets would have no effect */
+export function checkQueueOptions(config: Pick<PushConsumerConfig, QueueOption>): void {
+  if (config.consumeTimestamp !== undefined && config.consumeFromWhere !== ConsumeFromWhere.CONSUME_FROM_TIMESTAMP) {
+    throw new ConfigError("option consumeTimestamp needs consumeFromWhere: 'CONSUME_FROM_TIMESTAMP'")
+  }
+  const isBroadcasting = config.messageModel === MessageModel.BROADCASTING
+  if (isBroadcasting && config.allocateMessageQueueStrategy !== allocateMessageQueueAveragely) {
+    throw new ConfigError(
+      "option allocateMessageQueueStrategy needs messageModel 'CLUSTERING'; a broadcasting member reads all queues"
+    )
+  }
 }
 
 /** Applies the namespace to the group (`client/consumer/DefaultMQPushConsumer.java#start`), and `retry.attempts` to the limit. */

@@ -95,7 +95,7 @@ export function readFollowing(options: Given): Following {
   const { topic: named, liteTopic, filter, from: given, signal, ...client } = options
   const config = readOptions('follow()', OPTIONS, client)
   const namespace = config.namespace ?? impliedNamespace(config)
-  const subscription = subscriptionOf({ namespace, logger: config.logger }, named, filter ?? null)
+  const subscription = subscriptionOf({ namespace }, named, filter ?? null)
   const topic = withoutNamespace(namespace, subscription.topic)
   const stream = liteTopic === undefined ? `topic ${topic}` : `lite topic ${checkLiteTopic(liteTopic)} of ${topic}`
   if (liteTopic !== undefined && filter !== undefined) {

@@ -15,8 +15,8 @@ export interface FollowTarget {
   readonly topic: string
   /** The lite topic. It need not exist yet. @default all queues of the topic */
   readonly liteTopic?: string | undefined
-  /** Tags such as `A || B`, or a `MessageSelector`. Not for a lite topic. @default all messages */
-  readonly filter?: string | MessageSelector | undefined
+  /** Tags such as `A || B` or a list, or a `MessageSelector`. Not for a lite topic. @default all messages */
+  readonly filter?: string | readonly string[] | MessageSelector | undefined
   /**
    * Where to start: at the `'first'` stored message, at the `'end'` as it is when `follow()` is called, at a store
    * time, or after the message that had this `cursor`. A `Last-Event-ID` header can be passed as it is, also if it is

@@ -7,6 +7,7 @@ import type { HeldMessages } from '../queues/arrivals.js'
 import type { CallContext } from './call-signals.js'
 import { queueOf } from './consume-directly.js'
 import type { Failure, Failures } from './failures.js'
+import { CONCURRENT_FIELDS, ORDERLY_FIELDS, refuseFields } from './types.js'
 import type { Part, Source } from './worker.js'
 
 /** The context of one call of a batch handler. */
@@ -93,11 +94,17 @@ export function hasFailedSome(call: Call): boolean {
   return call[BATCH]?.failures !== undefined
 }
 
+const BATCH_PROTOTYPE = refuseFields(
+  {},
+  [...CONCURRENT_FIELDS, ...ORDERLY_FIELDS],
+  'a batch handler: use context.fail()'
+)
+
 /** Its methods need no `this`, so that a handler can destructure them. */
 export function batchContextOf(call: Call, messages: readonly MessageExt[]): BatchContext {
   const batch = (call[BATCH] ??= new BatchCall([]))
   let members: ReadonlySet<MessageExt> | undefined
-  return {
+  const context: BatchContext = {
     signal: call.signal,
     timeoutSignal: call.timeoutSignal,
     fail(message, error = new Error('the batch handler has failed the message')) {
@@ -114,6 +121,7 @@ export function batchContextOf(call: Call, messages: readonly MessageExt[]): Bat
     offsets: () => batch.offsets(),
     queueOf: message => batch.queueOf(message)
   }
+  return Object.assign(Object.create(BATCH_PROTOTYPE), context)
 }
 
 function noOffsets({ userQueue }: HeldMessages): Error {

@@ -15,7 +15,9 @@ export type BatchOptions<Message extends MessageExt = MessageExt> = BatchLimits 
  *
  * @group Supporting types, not for direct use
  */
-export type BatchFilter<Topic> = Topic extends AnyTopic ? TagFilter<TagOf<Topic>> : string | null | MessageSelector
+export type BatchFilter<Topic> = Topic extends AnyTopic
+  ? TagFilter<TagOf<Topic>>
+  : string | readonly string[] | null | MessageSelector
 
 /**
  * A message of a batch: of the tags that the filter selects, or for a topic's name with the value of the schema.

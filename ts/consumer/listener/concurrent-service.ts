@@ -115,7 +115,7 @@ export class ConsumeConcurrentlyService
     const context = new ConsumeConcurrentlyContext(queueOf(message))
     const consumed = await consumeDirectly(
       () => this.callDirectly(message, context),
-      result => (acknowledgedBy(this.statusOf(result), context, 1) === 1 ? 'CR_SUCCESS' : 'CR_LATER')
+      result => (acknowledgedBy(this.statusOf(result, message), context, 1) === 1 ? 'CR_SUCCESS' : 'CR_LATER')
     )
     return { order: false, autoCommit: true, ...consumed }
   }

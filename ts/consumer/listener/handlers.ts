@@ -1,3 +1,4 @@
+import { isRegExp, isSet } from 'node:util/types'
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { StandardSchema } from '../../message/schema.js'
 import { asDeserializer } from '../../message/schema.js'
@@ -6,7 +7,7 @@ import { isOneTag } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
 import type { Received, TypedMessage } from '../config/deserializer.js'
 import { MessageSelector } from '../subscription/message-selector.js'
-import { SUB_ALL } from '../subscription/subscription.js'
+import { SUB_ALL, expressionFor, tagOf } from '../subscription/tags.js'
 import type { BatchRules } from './batch-rules.js'
 import { BATCH_OPTIONS } from './batch-rules.js'
 
@@ -49,7 +50,8 @@ export type TopicHandlers = ReadonlyMap<string, Handler>
 
 /** Whether the second argument of `subscribe()` is handlers by tag, and not an expression. */
 export function isByTag(given: unknown): given is Readonly<Record<string, unknown>> {
-  return typeof given === 'object' && given !== null && !Array.isArray(given) && !(given instanceof MessageSelector)
+  if (typeof given !== 'object' || given === null) return false
+  return !(Array.isArray(given) || isSet(given) || isRegExp(given) || given instanceof MessageSelector)
 }
 
 /** @throws InvalidArgumentError if it is neither a function nor `{ schema, handler }` */
@@ -79,8 +81,15 @@ export function parseBatchHandler(
   return { handlers: new Map([[SUB_ALL, { ...parsed, batch: { ...limits, isHandler: true } }]]), orderly }
 }
 
-/** @throws InvalidArgumentError if there is no handler, or a tag or a handler is invalid */
-export function parseTagHandlers(topic: string, given: Readonly<Record<string, unknown>>): TopicHandlers {
+/**
+ * @param defined the tags of the topic's definition
+ * @throws InvalidArgumentError if there is no handler, or a tag or a handler is invalid
+ */
+export function parseTagHandlers(
+  topic: string,
+  given: Readonly<Record<string, unknown>>,
+  defined?: readonly string[]
+): TopicHandlers {
   const entries = Object.entries(given)
   if (entries.length === 0) {
     throw new InvalidArgumentError(`the handlers of topic ${topic} must be an object with a handler for each tag`)
@@ -92,18 +101,21 @@ export function parseTagHandlers(topic: string, given: Readonly<Record<string, u
     )
   }
   return new Map(
-    entries.map(([tag, each]) => {
-      if (isOneTag(tag)) return [tag, parseOne(`tag ${tag} of topic ${topic}`, each)]
-      throw new InvalidArgumentError(
-        `each handler of topic ${topic} needs one tag or '*' as its key, not ${quoted(tag)}`
-      )
+    entries.map(([key, each]) => {
+      if (!isOneTag(key)) {
+        throw new InvalidArgumentError(
+          `each handler of topic ${topic} needs one tag or '*' as its key, not ${quoted(key)}`
+        )
+      }
+      const handler = parseOne(`tag ${key} of topic ${topic}`, each)
+      return [key === SUB_ALL ? key : tagOf(topic, key, defined), handler]
     })
   )
 }
 
-/** The expression that selects the handlers' messages. It is sorted, because the members of a group must have the same. */
+/** The expression that selects the handlers' messages. */
 export function expressionOf(handlers: TopicHandlers): string {
-  return handlers.has(SUB_ALL) ? SUB_ALL : [...handlers.keys()].sort().join(' || ')
+  return handlers.has(SUB_ALL) ? SUB_ALL : expressionFor(handlers.keys())
 }
 
 function parseOne(what: string, given: unknown): Handler {

@@ -1,6 +1,7 @@
 import { queueWithNamespace } from '../../client/namespace.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { withRunningJobs } from '../../client/running-jobs.js'
+import { MAX_TIMER_MS } from '../../options.js'
 import { inOwnContext } from '../../own-context.js'
 import { hasAttempt, retriesUsed } from '../config/attempts.js'
 import type { PushConsumerConfig } from '../config/options.js'
@@ -15,6 +16,7 @@ import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
 import { defaultDelayMs, retryDelays } from './delay-levels.js'
 import { watchEnabled } from './enabled-watch.js'
+import { started } from './lazy-results.js'
 import type { SerialServiceOptions } from './serial-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
@@ -31,7 +33,7 @@ const MAX_LOCAL_DELAY_MS = 30_000
 
 /** A listener, and how it is called. */
 export interface CallSetup {
-  readonly listeners: Pick<Listeners, 'dispatch'>
+  readonly listeners: Pick<Listeners, 'dispatch'> & Partial<Pick<Listeners, 'hasJavaListener'>>
   readonly ordering: Ordering
   readonly config: PushConsumerConfig
   readonly hooks: ConsumerHooks
@@ -115,7 +117,8 @@ function sendingBack(
   return async (message, delayLevel, error) => {
     const ms = delayLevel === 0 ? backoffOf(config.retry, message, member.report) : undefined
     const brokerName = member.instance.routes.brokerNameOf(queueWithNamespace(config.namespace, queueOf(message)))
-    const delay = ms === undefined ? { delayLevel } : await delayOf(brokerName, ms)
+    const level = ms === null ? DEAD_LETTER : delayLevel
+    const delay = typeof ms === 'number' ? await delayOf(brokerName, ms) : { delayLevel: level }
     await sendMessageBack(member, message, { ...delay, failure: failureOf(member, message, error) })
   }
 }
@@ -130,7 +133,7 @@ function localDelays(
     if (delayLevel < 0 || !hasAttempt(message, localRetryLimit(config), 'next')) return undefined
     if (delayLevel > 0) return defaultDelayMs(delayLevel)
     const growingMs = suspendCurrentQueueTimeMillis * 2 ** retriesUsed(message)
-    return backoffOf(retry, message, report) ?? Math.min(growingMs, MAX_LOCAL_DELAY_MS)
+    return Math.min(backoffOf(retry, message, report) ?? Math.min(growingMs, MAX_LOCAL_DELAY_MS), MAX_TIMER_MS)
   }
 }
 
@@ -142,11 +145,13 @@ function serviceOptions(
   const { instance, offsets, report } = member
   const { consumerGroup, namespace } = config
   const timeoutMs = config.consumeTimeoutMs ?? config.consumeTimeout * 60_000
-  const statusOf = statusReader(statuses, config.strictListenerResult, report)
+  const statusOf = statusReader(statuses, config.strictListenerResult, listeners.hasJavaListener)
+  const { dispatch } = listeners
+  const call: typeof dispatch = (messages, context) => started(dispatch(messages, context))
   const { namespaceV2 } = instance.config
   const consumer = { clientId: instance.clientId, consumerGroup, namespace, namespaceV2, timeoutMs, hooks, statusOf }
   return {
-    listener: inOwnContext(observed(withRunningJobs(listeners.dispatch), statuses, consumer)),
+    listener: inOwnContext(observed(withRunningJobs(call), statuses, consumer)),
     statusOf,
     concurrency: config.consumeThreadMax,
     rateLimit: config.rateLimit,

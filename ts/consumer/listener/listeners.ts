@@ -1,15 +1,19 @@
+import { isDeepStrictEqual } from 'node:util'
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
 import type { Parser } from '../../message/schema.js'
+import { checkOptionNames } from '../../options.js'
 import { inOwnContext } from '../../own-context.js'
 import type { Schemas } from '../config/deserializer.js'
+import { checkSynchronous } from '../config/synchronous.js'
 import { SUB_ALL } from '../subscription/subscription.js'
 import { batchContextOf } from './batch-context.js'
 import type { BatchRules, Batching } from './batch-rules.js'
 import { listenerRules } from './batch-rules.js'
 import type { CallContext } from './call-signals.js'
 import type { AnyListener, TopicHandlers } from './handlers.js'
+import { checkHandler } from './signature.js'
 import { DefinedTopics } from '../subscription/defined-topics.js'
 
 type BatchListener = (messages: readonly MessageExt[], context: CallContext) => unknown
@@ -47,6 +51,8 @@ interface Registered {
   readonly batch?: BatchRules | undefined
   readonly schema?: Deserializer<unknown> | undefined
   readonly onlyTags?: readonly string[] | undefined
+  /** Set for the listener of `registerMessageListener()`. */
+  readonly isJavaListener?: true
 }
 
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
@@ -75,52 +81,60 @@ export class Listeners implements Schemas, Batching {
     return this.#hasHandlerSchemas || this.definitions.hasSchemas
   }
 
-  /** @returns whether it replaced another listener */
-  setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): boolean {
-    const replaced = this.#fallback !== undefined
+  get listener(): AnyListener | undefined {
+    return this.#fallback?.given
+  }
+
+  setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): void {
+    const batch = listenerRules(this.#batchMaxSize)
     this.#fallback = takesBatches
-      ? { ...register(listener, listener as BatchListener, options), batch: listenerRules(this.#batchMaxSize) }
+      ? { ...register(listener, listener as BatchListener, options), batch, isJavaListener: true }
       : register(listener, callOf(listener, undefined), options)
     this.#countSizes()
     this.hasKeyFunctions ||= typeof options?.orderly === 'function'
-    return replaced
   }
 
-  /**
-   * @param handlers undefined leaves the topic to the listener
-   * @returns whether it displaced another handler
-   */
-  setHandlers(topic: string, handlers: TopicHandlers | undefined, options: OrderlyOptions<never> | undefined): boolean {
-    const previous = this.#handlers.get(topic) ?? []
+  /** Whether a topic has exactly these handlers, with these options. */
+  hasHandlers(topic: string, handlers: TopicHandlers | undefined, options: OrderlyOptions<never> | undefined): boolean {
+    // Each registration makes a new `listener`, and wraps a schema anew.
+    const [present, wanted] = [this.#handlers.get(topic), handlers && registerAll(handlers, options)].map(
+      byTag => new Map(Array.from(byTag ?? [], ([tag, each]) => [tag, { ...each, listener: 0, schema: !each.schema }]))
+    )
+    return isDeepStrictEqual(present, wanted)
+  }
+
+  /** Whether these handlers would take the place of another one. */
+  displaces(topic: string, handlers: TopicHandlers | undefined): boolean {
+    return [...(this.#handlers.get(topic) ?? [])].some(([tag, { given }]) => handlers?.get(tag)?.handler !== given)
+  }
+
+  /** @param handlers undefined leaves the topic to the listener */
+  setHandlers(topic: string, handlers: TopicHandlers | undefined, options: OrderlyOptions<never> | undefined): void {
     if (handlers === undefined) {
       if (this.#started !== undefined && this.#fallback === undefined) throw noHandler(topic)
-      const isDisplaced = this.#handlers.delete(topic)
-      this.#countSizes()
-      return isDisplaced
+      this.#handlers.delete(topic)
+      return this.#countSizes()
     }
-    const byTag = new Map<string, Registered>()
-    for (const [tag, { handler, schema, onlyTags, batch }] of handlers) {
-      byTag.set(tag, { ...register(handler, callOf(handler, batch), options), schema, onlyTags, batch })
-    }
+    const byTag = registerAll(handlers, options)
     const registered = [...byTag.values()]
     if (this.#started !== undefined && registered[0]!.ordering !== this.#started.ordering) throw mixedOrdering()
     this.#handlers.set(topic, byTag)
     this.#countSizes()
     this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     this.#hasHandlerSchemas ||= registered.some(({ schema }) => schema !== undefined)
-    return [...previous].some(([tag, { given }]) => byTag.get(tag)?.given !== given)
   }
 
   /**
    * Fixes how the consumer calls them.
    *
-   * @throws ConfigError if a topic has no listener, or the listeners need different ordering
+   * @throws ConfigError if a topic has no listener, the listeners need different ordering, or none takes the batch size
    */
   start(topics: readonly string[]): { readonly ordering: Ordering } {
     const all = this.#all()
     if (all.length === 0) throw new ConfigError('the consumer has no message listener')
     const unhandled = topics.find(topic => !this.#handlers.has(topic) && this.#fallback === undefined)
     if (unhandled !== undefined) throw noHandler(unhandled)
+    if (this.#batchMaxSize > 1 && this.#fallback?.isJavaListener !== true) throw unusedBatchSize()
     const { ordering } = all[0]!
     if (all.some(other => other.ordering !== ordering)) throw mixedOrdering()
     this.#callKeyFunction = inOwnContext((keyOf: KeyOf, message: MessageExt) => keyOf(message))
@@ -146,6 +160,8 @@ export class Listeners implements Schemas, Batching {
     if (keyOf === undefined || keyOf === orderingKeyOf) return keyOf?.(message)
     return this.#callKeyFunction!(keyOf, message) as ReturnType<KeyOf>
   }
+
+  readonly hasJavaListener = (message: MessageExt): boolean => this.#of(message)?.isJavaListener === true
 
   schemaOf(message: MessageExt): Parser | undefined {
     return this.#of(message)?.schema ?? this.definitions.schemaOf(message)
@@ -187,11 +203,25 @@ function callOf(handler: AnyListener, batch: BatchRules | undefined): BatchListe
   return (messages, context) => call([...messages], batchContextOf(context, messages))
 }
 
+function registerAll(handlers: TopicHandlers, options: OrderlyOptions<never> | undefined): Map<string, Registered> {
+  const byTag = new Map<string, Registered>()
+  for (const [tag, { handler, schema, onlyTags, batch }] of handlers) {
+    byTag.set(tag, { ...register(handler, callOf(handler, batch), options), schema, onlyTags, batch })
+  }
+  return byTag
+}
+
 function register(given: AnyListener, listener: BatchListener, options: OrderlyOptions<never> | undefined): Registered {
-  if (typeof given !== 'function') throw new InvalidArgumentError('the message listener must be a function')
+  checkHandler('the message listener', given)
   const common = { given, listener }
   if (options === undefined) return { ...common, ordering: 'none' }
-  const by = options?.orderly
+  if (typeof options !== 'object' || options === null) {
+    throw new InvalidArgumentError(`the options must be an object such as { orderly: true }, not ${quoted(options)}`)
+  }
+  checkOptionNames('a handler or listener', { orderly: true }, options)
+  const by: unknown = options.orderly
+  checkSynchronous('the function in orderly', by)
+  if (by === false) return { ...common, ordering: 'none' }
   if (by === true) return { ...common, ordering: 'queue' }
   if (by === 'orderingKey') return { ...common, ordering: 'key', keyOf: orderingKeyOf }
   if (typeof by === 'function') return { ...common, ordering: 'key', keyOf: by as KeyOf }
@@ -211,6 +241,13 @@ function noHandler(topic: string): ConfigError {
 function noTagHandler({ topic, tags }: MessageExt): ConfigError {
   const what = tags === undefined ? 'messages without a tag' : `the tag ${tags}`
   return new ConfigError(`topic ${topic} has no handler for ${what}: pass one to subscribe(), or one for '*'`)
+}
+
+function unusedBatchSize(): ConfigError {
+  return new ConfigError(
+    'option consumeMessageBatchMaxSize applies only to registerMessageListener(); for batches, call ' +
+      'subscribeBatches(topic, filter, handler, { maxMessages }), and otherwise leave the option out'
+  )
 }
 
 function mixedOrdering(): ConfigError {

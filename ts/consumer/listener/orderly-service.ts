@@ -1,9 +1,10 @@
 import type { BlockingReport, GiveUpOutcome } from '../../client/blocking.js'
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import { failedMessage } from '../../diagnostics.js'
-import { toError } from '../../errors.js'
+import { InvalidArgumentError, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { catchRejection } from '../config/synchronous.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { Blockers } from './blockers.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
@@ -80,7 +81,7 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     const context = new ConsumeOrderlyContext(queueOf(message))
     const consumed = await consumeDirectly(
       () => this.callDirectly(message, context),
-      result => DIRECTLY[this.statusOf(result) as ConsumeOrderlyStatus]
+      result => DIRECTLY[this.statusOf(result, message) as ConsumeOrderlyStatus]
     )
     return { order: true, autoCommit: context.autoCommit, ...consumed }
   }
@@ -111,7 +112,7 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     if (keyOf === undefined) return messageQueue.key
     try {
       const key = keyOf(message)
-      return key === undefined ? undefined : `${messageQueue.key}@${key}`
+      return key === undefined ? undefined : `${messageQueue.key}@${textOf(key)}`
     } catch (error) {
       const doing = `finding the ordering key of a message (${userQueue.toString()})`
       report(toError(error), doing, failedMessage([message]))
@@ -120,11 +121,15 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     }
   }
 
-  protected override errorOf(status: string): Error | undefined {
-    return status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT ? statusError(status) : undefined
+  /** With `autoCommit`, Java acknowledges the messages of a ROLLBACK, although their work was undone. */
+  protected override errorOf(status: string, { autoCommit }: ConsumeOrderlyContext): Error | undefined {
+    const isFailure =
+      status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT ||
+      (status === ConsumeOrderlyStatus.ROLLBACK && autoCommit)
+    return isFailure ? statusError(status) : undefined
   }
 
-  /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT or ROLLBACK is a SUCCESS. */
+  /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT is a SUCCESS. */
   protected judge(
     serialQueue: SerialQueue,
     messages: readonly MessageExt[],
@@ -134,7 +139,7 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
   ): void {
     const { processQueue } = serialQueue
     const { autoCommit } = context
-    if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
+    if (status === ConsumeOrderlyStatus.ROLLBACK) {
       serialQueue.rollback()
       this.scheduleAfter(this.pauseOf(context, messages), serialQueue)
     } else {
@@ -165,4 +170,12 @@ export class ConsumeOrderlyService extends SerialService<ConsumeOrderlyContext> 
     const ms = given === -1 ? this.#options.suspendMs(messages) : given
     return Math.min(Math.max(ms, SHORTEST_PAUSE_MS), LONGEST_PAUSE_MS)
   }
+}
+
+/** @throws InvalidArgumentError for a promise or a plain object, all of which have the same text */
+function textOf(key: unknown): string {
+  const text = String(key)
+  if (typeof key !== 'object' || !text.startsWith('[object ')) return text
+  catchRejection(key)
+  throw new InvalidArgumentError(`the function in orderly must return a string or a number, not ${quoted(key)}`)
 }

@@ -1,6 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { ListenerContext, timeoutOf } from './call-signals.js'
-import { invalid } from './types.js'
+import { CONCURRENT_FIELDS, invalid, refuseFields } from './types.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
 export const ConsumeOrderlyStatus = {
@@ -10,7 +10,7 @@ export const ConsumeOrderlyStatus = {
   SUSPEND_CURRENT_QUEUE_A_MOMENT: 'SUSPEND_CURRENT_QUEUE_A_MOMENT',
   /** Without `autoCommit`: commits these messages and all earlier ones. */
   COMMIT: 'COMMIT',
-  /** Without `autoCommit`: redelivers all uncommitted messages after a delay. */
+  /** Redelivers all uncommitted messages after a delay. With `autoCommit`, these are the messages of the call. */
   ROLLBACK: 'ROLLBACK'
 } as const
 /** One of {@link ConsumeOrderlyStatus}. */
@@ -25,6 +25,10 @@ export class ConsumeOrderlyContext extends ListenerContext {
    */
   autoCommit = true
   #suspendCurrentQueueTimeMillis = -1
+
+  static {
+    refuseFields(this.prototype, CONCURRENT_FIELDS, 'an orderly listener: throw to retry all messages of the call')
+  }
 
   /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Later messages wait until the call ends. */
   get timeoutSignal(): AbortSignal {
@@ -54,7 +58,7 @@ export type OrderlyListenerResult = ConsumeOrderlyStatus | undefined | void
 /**
  * Processes messages in order (`listener/MessageListenerOrderly.java`). The next call for a queue or key starts after
  * this one has finished. Returning or resolving acknowledges the messages; throwing or rejecting retries them after a
- * delay. A returned `Error` or misspelt status fails too. Other values are ignored, unless `strictListenerResult` is set.
+ * delay. Other results count as for a `MessageListenerConcurrently`.
  */
 export type MessageListenerOrderly<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],

@@ -1,8 +1,8 @@
-import type { ErrorReporter } from '../../diagnostics.js'
 import { InvalidArgumentError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
 import { editDistance } from '../../options.js'
 import { isError } from '../../realm.js'
-import { checkNoGenerator, isObservable } from './lazy-results.js'
+import { checkHasRun } from './lazy-results.js'
 import { invalid } from './types.js'
 
 /** The statuses of a kind of listener. The first applies when it returns nothing, the second when it fails. */
@@ -11,38 +11,53 @@ export type ListenerStatuses = readonly [success: string, later: string, ...othe
 export const CONCURRENT_STATUSES: ListenerStatuses = ['CONSUME_SUCCESS', 'RECONSUME_LATER']
 export const ORDERLY_STATUSES: ListenerStatuses = ['SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT', 'COMMIT', 'ROLLBACK']
 
+/** It may mean a failure, but `message => stream.write(message.body)` returns it too. */
 const RETURNED_FALSE =
-  'a listener returned false, which acknowledges its messages: throw to retry them, or set strictListenerResult'
-const RETURNED_OBSERVABLE =
-  'a listener returned an Observable, which nothing subscribes to, so its messages are acknowledged although its work may never run: ' +
-  'return lastValueFrom(observable), or set strictListenerResult to retry them'
+  'a listener returned false, which could mean success or failure, so its messages count as failed: return nothing ' +
+  'to acknowledge them, or throw to retry them'
 
-/** The status that a listener's return value stands for. @throws the returned error, or one for an invalid value */
-export type StatusOf = (result: unknown) => string
+/**
+ * The status that a listener's return value stands for.
+ *
+ * @param message the first of the call
+ * @throws the returned error, or one for an invalid value
+ */
+export type StatusOf = (result: unknown, message: MessageExt) => string
 
-/** @param strict see the option `strictListenerResult` */
-export function statusReader(statuses: ListenerStatuses, strict: boolean, report: ErrorReporter): StatusOf {
+/**
+ * @param strict see the option `strictListenerResult`
+ * @param hasJavaListener whether a message goes to the listener of `registerMessageListener()`. In Java the type of
+ *   that listener asks for order, and here only its status is left of that type
+ */
+export function statusReader(
+  statuses: ListenerStatuses,
+  strict: boolean,
+  hasJavaListener?: (message: MessageExt) => boolean
+): StatusOf {
   const expected = `${['nothing', ...statuses.slice(0, -1)].join(', ')} or ${statuses.at(-1)}`
-  const reported = new Set<string>()
-  function reportOnce(text: string): void {
-    if (reported.has(text)) return
-    reported.add(text)
-    report(new InvalidArgumentError(text), 'consuming')
-  }
-  return result => {
+  return (result, message) => {
     if (result === undefined) return statuses[0]
-    if (typeof result === 'string' && statuses.includes(result)) return result
+    if (typeof result === 'string') {
+      if (statuses.includes(result)) return result
+      if (ORDERLY_STATUSES.includes(result) && hasJavaListener?.(message) === true) throw lacksOrder(result)
+    }
     if (isError(result)) throw result
-    checkNoGenerator(result)
+    if (result === false) throw new InvalidArgumentError(RETURNED_FALSE)
+    checkHasRun(result)
+    // A listener for several messages may return a status for each.
+    if (Array.isArray(result) && result.includes(statuses[1])) return statuses[1]
     const letters = lettersOf(result)
     if (!strict && SUCCESS_WORDS.has(letters)) return statuses.includes(letters) ? letters : statuses[0]
     if (strict || looksLikeStatus(letters)) throw invalid('what a listener returns', expected, result)
-    // It may mean a failure, but `message => stream.write(message.body)` returns it too.
-    if (result === false) reportOnce(RETURNED_FALSE)
-    // A hot one, as from `ClientProxy#emit()` of NestJS, has done its work, which a retry would repeat.
-    else if (isObservable(result)) reportOnce(RETURNED_OBSERVABLE)
     return statuses[0]
   }
+}
+
+function lacksOrder(status: string): InvalidArgumentError {
+  return new InvalidArgumentError(
+    `a listener returned ${status}, the status of an orderly listener, but runs concurrently, so its messages count ` +
+      'as failed: call registerMessageListener(listener, { orderly: true }), or return CONSUME_SUCCESS'
+  )
 }
 
 /** The statuses of both kinds of listener, and the words that other clients and people use for them. */
@@ -59,7 +74,8 @@ const STATUS_WORDS = [
   'RETRY_LATER',
   'RETRY',
   'LATER',
-  'FAILURE'
+  'FAILURE',
+  'NACK'
 ] as const
 
 /**
@@ -88,7 +104,7 @@ function looksLikeStatus(letters: string): boolean {
 
 /** In upper case; none unless it may be a status. */
 function lettersOf(result: unknown): string {
-  return typeof result === 'string' && /^[a-z _-]{5,40}$/i.test(result)
+  return typeof result === 'string' && /^[a-z _-]{4,40}$/i.test(result)
     ? result.toUpperCase().replaceAll(/[ _-]/g, '')
     : ''
 }

@@ -64,7 +64,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   /** The serial queue of all messages of a queue, if there is only one. They need not be read for it then. */
   protected onlySerialQueueIdOf?(queue: HeldMessages): string | undefined
   /** The error of a status that fails a whole call. */
-  protected errorOf?(status: string): Error | undefined
+  protected errorOf?(status: string, context: Context): Error | undefined
   /** Acts on any other status. */
   protected abstract judge(
     serialQueue: SerialQueue,
@@ -185,7 +185,7 @@ export abstract class SerialService<Context extends CallContext> extends Listene
   ended(worker: ListenerWorker<SerialQueue, Context>, context: Context, result: string | Error): void {
     const { batch, endedMs } = worker
     const own = this.ownFailures(worker, context)
-    const outcome = typeof result === 'string' ? (this.errorOf?.(result) ?? result) : result
+    const outcome = typeof result === 'string' ? (this.errorOf?.(result, context) ?? result) : result
     const failures = typeof outcome === 'string' ? own : failuresOf(worker.messages, outcome, own)
     const status = typeof outcome === 'string' ? outcome : undefined
     if (batch === undefined) this.#settle(worker.source!, worker.messages, context, status, failures, endedMs)

@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { InvalidArgumentError, excerpt } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { isDelayLevel } from '../config/retry.js'
 import { ListenerContext, timeoutOf } from './call-signals.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
@@ -13,10 +14,38 @@ export const ConsumeConcurrentlyStatus = {
 /** One of {@link ConsumeConcurrentlyStatus}. */
 export type ConsumeConcurrentlyStatus = (typeof ConsumeConcurrentlyStatus)[keyof typeof ConsumeConcurrentlyStatus]
 
+/** The fields that only the context of a concurrent listener has, and those of an orderly one. */
+export const CONCURRENT_FIELDS = ['ackIndex', 'delayLevelWhenNextConsume']
+export const ORDERLY_FIELDS = ['autoCommit', 'suspendCurrentQueueTimeMillis']
+
+/**
+ * Makes it an error to set the fields of another kind of context, which would have no effect.
+ *
+ * @param where the kind of listener, and what to do instead
+ */
+export function refuseFields<Context extends object>(
+  context: Context,
+  names: readonly string[],
+  where: string
+): Context {
+  for (const name of names) {
+    Object.defineProperty(context, name, {
+      set() {
+        throw new InvalidArgumentError(`context.${name} has no effect in ${where}`)
+      }
+    })
+  }
+  return context
+}
+
 /** The context of one listener call (`listener/ConsumeConcurrentlyContext.java`). */
 export class ConsumeConcurrentlyContext extends ListenerContext {
   #delayLevelWhenNextConsume = 0
   #ackIndex = Number.MAX_SAFE_INTEGER
+
+  static {
+    refuseFields(this.prototype, ORDERLY_FIELDS, 'a concurrent listener: register it with { orderly: true }')
+  }
 
   /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. It has then failed, and runs beside its retry unless it stops. */
   get timeoutSignal(): AbortSignal {
@@ -27,14 +56,14 @@ export class ConsumeConcurrentlyContext extends ListenerContext {
    * The delay level of the retry if this call fails: 0 for the default back-off, −1 for the dead letter queue.
    *
    * @default 0
-   * @throws InvalidArgumentError if the value is not a 32-bit integer
+   * @throws InvalidArgumentError if the value is not an integer below 100
    */
   get delayLevelWhenNextConsume(): number {
     return this.#delayLevelWhenNextConsume
   }
 
   set delayLevelWhenNextConsume(level: number) {
-    if ((level | 0) !== level) throw invalid('delayLevelWhenNextConsume', 'a delay level, 0 or −1', level)
+    if (!isDelayLevel(level)) throw invalid('delayLevelWhenNextConsume', 'a delay level, 0 or −1', level)
     this.#delayLevelWhenNextConsume = level
   }
 
@@ -56,8 +85,9 @@ export class ConsumeConcurrentlyContext extends ListenerContext {
 
 /**
  * Processes messages. Returning or resolving acknowledges them; throwing or rejecting retries them later. A returned
- * `Error` or misspelt status is a failure too. Other values are ignored, unless `strictListenerResult` is set. Up to
- * `consumeThreadMax` calls run concurrently, each with up to `consumeMessageBatchMaxSize` messages of one queue.
+ * Observable or list of promises is awaited. An `Error`, `false`, a misspelt status, a function or a generator is a
+ * failure. Other values are ignored, unless `strictListenerResult` is set. Up to `consumeThreadMax` calls run
+ * concurrently, each with up to `consumeMessageBatchMaxSize` messages of one queue.
  */
 export type MessageListenerConcurrently<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],

@@ -55,9 +55,9 @@ export class ChosenQueues {
   /** Stops reading all queues of a topic, which is given without the namespace. */
   forget(name: string): void {
     const { config, member } = this.#membership
+    this.#membership.unsubscribe(name)
     const topic = wrapNamespace(config.namespace, name)
     this.#assigned = this.#assigned.filter(mq => mq.topic !== topic)
-    this.#membership.unsubscribe(name)
     if (this.areAssigned) member?.assignment.assign(topic, [], 'none')
   }
 

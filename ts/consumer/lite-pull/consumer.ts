@@ -3,6 +3,7 @@ import type Long from 'long'
 import { checkedSignal } from '../../abort-listeners.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
+import type { SubscriptionData } from '../../client/heartbeat.js'
 import { queueWithNamespace, queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../../client/namespace.js'
 import { checkQueue, fetchSubscribeQueues, readableQueues, searchOffset } from '../../client/queue-queries.js'
 import { checkTopic } from '../../client/validators.js'
@@ -14,8 +15,9 @@ import { toLong } from '../../message/record.js'
 import type { AnyTopic, GivenTopic, NameOr, TopicMessage } from '../../message/typed-topic.js'
 import { isDefinition, nameOf } from '../../message/typed-topic.js'
 import { isMap } from '../../realm.js'
-import { MAX_TIMER_MS } from '../../options.js'
+import { MAX_TIMER_MS, checkOptionNames } from '../../options.js'
 import { type ExactTime, type TimeLike, isTimeObject } from '../../time.js'
+import { checkNoHandler, checkOptions, checkReceived, signalIn } from '../config/call-arguments.js'
 import { CATCH_UP_BATCH_SIZE, withPushDefaults } from '../config/options.js'
 import { GroupConsumer } from '../member/group-consumer.js'
 import type { GroupMember, SendBackOptions } from '../member/group-member.js'
@@ -33,8 +35,10 @@ import { MessageStream } from './message-stream.js'
 import type { Received } from '../config/deserializer.js'
 import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
-import type { FilterOf } from '../subscription/defined-topics.js'
+import type { FilterOf, TagFilter } from '../subscription/defined-topics.js'
 import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
+
+const POLL_OPTIONS = { signal: true, topic: true }
 
 /**
  * A message that `poll()` returns.
@@ -109,17 +113,20 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
 
   /**
    * Subscribes to a topic, before or after `start()`. Its queues are distributed among the group's members, which must
-   * have the same subscriptions. A second call for the same topic replaces the first.
+   * have the same subscriptions. A running consumer changes its filter with another call.
    *
    * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a
    *   message its type
-   * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}
+   * @param expression `*` or null for all messages, tags as in `TagA || TagB` or as a list, or a
+   *   {@link MessageSelector}
    * @throws InvalidArgumentError if the topic or the expression is invalid
+   * @throws ConfigError before `start()` if the topic has another subscription
    * @throws ClientStateError after {@link assign}
    */
   subscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void {
     this.#checkNoTypedPoll()
-    this.#queues.subscribe(subscriptionOf(this.#config, topic, expression))
+    checkNoHandler('LitePullConsumer', arguments)
+    this.#queues.subscribe(this.#subscriptionOf(topic, expression))
     this.#definitions.set(topic, this.#config.namespace)
   }
 
@@ -148,13 +155,14 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies
    * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after `start()` or {@link subscribe}
+   * @throws ConfigError if the topic has another filter
    */
   setSubExpressionForAssign<Topic extends AnyTopic = AnyTopic>(
     topic: NameOr<Topic>,
     expression: FilterOf<Topic>
   ): void {
     this.#membership.lifecycle.checkFresh()
-    this.#queues.filter(subscriptionOf(this.#config, topic, expression))
+    this.#queues.filter(this.#subscriptionOf(topic, expression))
     this.#definitions.set(topic, this.#config.namespace)
   }
 
@@ -172,7 +180,9 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
     options: { signal?: AbortSignal; topic?: Topic } = {}
   ): Promise<Polled<Topic, Value>[]> {
     const stream = this.#runningStream()
-    if (!(timeoutMs >= 0))
+    checkOptions('poll()', '{ signal, topic }', options)
+    checkOptionNames('poll()', POLL_OPTIONS, options)
+    if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0))
       throw new InvalidArgumentError(`the timeout must be 0 or more milliseconds, not ${quoted(timeoutMs)}`)
     const waitMs = Math.min(timeoutMs, MAX_TIMER_MS)
     const next = (): Promise<MessageExt[]> =>
@@ -230,6 +240,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @throws ConfigError if another option is unknown or invalid
    */
   messages(options: MessagesOptions = {}): AsyncIterableIterator<Received<Value>> {
+    checkOptions('messages()', '{ signal, autoAck }', options)
     return new MessageLoop(this.#runningStream(), options) as AsyncIterableIterator<Received<Value>>
   }
 
@@ -250,8 +261,8 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @param options a signal ends the stream
    * @throws as {@link messages}
    */
-  asReadable({ signal }: { signal?: AbortSignal } = {}): Readable {
-    return Readable.from(this.messages({ signal, autoAck: false }))
+  asReadable(options: { signal?: AbortSignal } = {}): Readable {
+    return Readable.from(this.messages({ signal: signalIn('asReadable()', options), autoAck: false }))
   }
 
   /**
@@ -260,10 +271,13 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    *
    * @returns false if the message was already acknowledged, or came from another consumer
    * @throws ClientStateError if the consumer was never started
+   * @throws InvalidArgumentError if it is not a received message
    */
   ack(message: MessageExt): boolean {
     if (this.#stream === undefined) throw this.#membership.lifecycle.notRunning()
-    return this.#stream.acknowledge(message)
+    if (this.#stream.acknowledge(message)) return true
+    checkReceived('ack()', message)
+    return false
   }
 
   /**
@@ -377,6 +391,9 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    */
   async commit(what?: Iterable<MessageQueue> | ReadonlyMap<MessageQueue, LongLike>, persist = true): Promise<void> {
     const member = this.#membership.notClosed()
+    if (typeof what === 'boolean' || typeof persist !== 'boolean') {
+      throw new InvalidArgumentError('commit() takes queues and then true or false, as in commit(undefined, false)')
+    }
     const wanted = isOffsets(what)
       ? [...what].map(([mq, offset]) => [this.#onWire(mq).key, toLong('the offset', offset).toNumber()] as const)
       : what && this.#keysOf(what).map(key => [key, undefined] as const)
@@ -411,6 +428,12 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
     if (typeof listener !== 'function')
       throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
     await this.#watch.register(nameOf(topic), listener)
+  }
+
+  #subscriptionOf(topic: string | AnyTopic, filter: TagFilter<string> | undefined): SubscriptionData {
+    const subscription = subscriptionOf(this.#config, topic, filter)
+    this.#membership.checkFirst(subscription, this.#definitions.has(topic))
+    return subscription
   }
 
   #createStream(member: GroupMember): MessageStream {

@@ -4,7 +4,7 @@ import { ConfigError } from '../../errors.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
 import { bool, int, readOptions, timeMs } from '../../options.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
-import { PUSH_CONSUMER_OPTIONS } from '../config/options.js'
+import { PUSH_CONSUMER_OPTIONS, checkQueueOptions } from '../config/options.js'
 import type { DeserializerOption } from '../config/deserializer.js'
 
 /**
@@ -132,6 +132,7 @@ export type LitePullConsumerConfig = OptionsOf<typeof LITE_PULL_CONSUMER_OPTIONS
 /** Validates the options, and adds the namespace to the group. @throws ConfigError */
 export function readLitePullConsumerOptions(given: LitePullConsumerOptions): LitePullConsumerConfig {
   const config = readOptions('LitePullConsumer', LITE_PULL_CONSUMER_OPTIONS, given)
+  checkQueueOptions(config)
   const { brokerSuspendMaxTimeMillis, consumerTimeoutMillisWhenSuspend, consumerGroup } = config
   if (consumerTimeoutMillisWhenSuspend < brokerSuspendMaxTimeMillis) {
     throw new ConfigError(

@@ -1,17 +1,18 @@
-import { checkedSignal } from '../../abort-listeners.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { ServiceState } from '../../client/service-state.js'
-import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
+import { ConfigError } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import type { AnyTopic, ByTopic, TopicMessage } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
+import { checkWholeConsumer, signalIn } from '../config/call-arguments.js'
 import type { Received } from '../config/deserializer.js'
 import { withPushDefaults } from '../config/options.js'
 import { CallGate, definePaused } from '../listener/call-gate.js'
+import { checkHandler } from '../listener/signature.js'
 import { GroupConsumer } from '../member/group-consumer.js'
 import type { ConsumerKind } from '../member/group-member.js'
 import type { ConsumerHealth } from '../member/health.js'
@@ -116,6 +117,7 @@ export class LiteTopicConsumer<
    * Sets the listener. When it throws, the message's lite topic waits for the retry. After the last attempt the message becomes a dead letter.
    *
    * @throws ClientStateError after `start()`; InvalidArgumentError if it is not a function
+   * @throws ConfigError if the consumer has another listener
    */
   eachMessage(
     listener: (
@@ -123,9 +125,8 @@ export class LiteTopicConsumer<
       context: Required<LiteTopicContext>
     ) => unknown
   ): void {
-    this.#membership.lifecycle.checkFresh()
-    if (typeof listener !== 'function')
-      throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
+    this.#membership.checkFirstListener(this.#listener, listener)
+    checkHandler('the listener', listener)
     // Messages get their values before the call.
     this.#listener = listener as LiteTopicListener
   }
@@ -171,11 +172,13 @@ export class LiteTopicConsumer<
    * @param _none there are no parameters. This type lets a subclass have a `pause()` with its own
    */
   pause(..._none: never[]): void {
+    checkWholeConsumer('pause()', _none)
     this.#gate.pause()
   }
 
   /** Ends {@link pause}. @param _none see there */
   resume(..._none: never[]): void {
+    checkWholeConsumer('resume()', _none)
     this.#gate.resume()
   }
 
@@ -187,7 +190,7 @@ export class LiteTopicConsumer<
   /** Reports which brokers respond, and the lag of the whole group. `queues` is empty. @throws AbortedError if the signal fires */
   override async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
     if (this.state !== ServiceState.RUNNING) return super.health(options)
-    return liteHealthOf(this.#sources!, checkedSignal(options.signal))
+    return liteHealthOf(this.#sources!, signalIn('health()', options))
   }
 
   #checked(names: string | Iterable<string>): string[] {

@@ -5,6 +5,8 @@ import { timeoutOf } from '../listener/call-signals.js'
 import { queueOf } from '../listener/consume-directly.js'
 import { failuresOf } from '../listener/failures.js'
 import type { CallSetup } from '../listener/kinds.js'
+import { retriesUsed } from '../config/attempts.js'
+import { backoffOf } from '../config/retry.js'
 import { serialOptions } from '../listener/kinds.js'
 import { SerialService } from '../listener/serial-service.js'
 import type { SerialQueue } from '../listener/serial-queue.js'
@@ -14,7 +16,7 @@ import type { GroupMember } from '../member/group-member.js'
 import { REFUSED_RETRY_MS } from '../member/send-back.js'
 import type { Faults } from '../pop/intake.js'
 import type { Leases } from '../pop/leases.js'
-import { retryDelayMs } from '../pop/retries.js'
+import { usualDelayMs } from '../pop/retries.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import type { Batch } from './batch.js'
 import type { LiteTopicContext } from './context.js'
@@ -210,7 +212,8 @@ export class LiteService extends SerialService<Context> implements Arrivals {
   }
 
   protected pauseOf(_context: Context, [message]: readonly MessageExt[]): number {
-    return this.isDoomed(message!) ? REFUSED_RETRY_MS : retryDelayMs(this.#config.retry, message!, this.#member.report)
+    if (this.isDoomed(message!)) return REFUSED_RETRY_MS
+    return backoffOf(this.#config.retry, message!, this.#member.report) ?? usualDelayMs(retriesUsed(message!))
   }
 
   #forget(name: string): void {

@@ -1,6 +1,6 @@
-import { checkedSignal } from '../../abort-listeners.js'
 import { ServiceState } from '../../client/service-state.js'
 import type { ClientEvent } from '../../diagnostics.js'
+import { isDeliberate, signalIn } from '../config/call-arguments.js'
 import type { ConsumerHealth } from './health.js'
 import type { GroupConfig, Membership } from './membership.js'
 
@@ -43,7 +43,7 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
    * ```
    */
   status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#membership.lifecycle.status.stream(options.signal)
+    return this.#membership.lifecycle.status.stream(signalIn('status()', options))
   }
 
   /**
@@ -57,7 +57,7 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
    * @throws AbortedError if the signal fires
    */
   async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
-    const signal = checkedSignal(options.signal)
+    const signal = signalIn('health()', options)
     const [{ member }, state] = [this.#membership, this.state]
     if (member !== undefined && state === ServiceState.RUNNING) return member.health(signal)
     return { healthy: false, state, brokers: [], missingTopics: [], queues: [], lag: NaN }
@@ -80,7 +80,7 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
    *   it; AbortedError
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#membership.lifecycle.start(options.signal)
+    return Promise.try(() => this.#membership.lifecycle.start(signalIn('start()', options)))
   }
 
   /**
@@ -100,7 +100,13 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
    * @param options the signal ends the wait for listeners and loops
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    const shutdown = this.#membership.lifecycle.shutdown(options.signal)
+    let signal: AbortSignal | undefined
+    try {
+      signal = isDeliberate(options) ? signalIn('shutdown()', options) : options?.signal
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    const shutdown = this.#membership.lifecycle.shutdown(signal)
     return this.#membership.member?.awaitShutdown(shutdown) ?? shutdown
   }
 

@@ -5,10 +5,10 @@ import { ConsumeFromWhere, MessageModel } from '../../client/heartbeat.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { mapPaced } from '../../client/paced.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { ClientStateError, TimeoutError, firstOf, toError } from '../../errors.js'
+import { ClientStateError, InvalidArgumentError, TimeoutError, firstOf, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { MAX_TIMER_MS } from '../../options.js'
+import { MAX_TIMER_MS, checkOptionNames } from '../../options.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
@@ -49,6 +49,8 @@ import { RemoteBrokerOffsetStore } from '../offsets/broker-store.js'
 import { awaitingFrames } from '../queues/call-stack.js'
 import { checkedSignal } from '../../abort-listeners.js'
 import { failureOf } from '../config/record-failure.js'
+import { checkOptions, checkReceived } from '../config/call-arguments.js'
+import { isDelayLevel } from '../config/retry.js'
 import type { Popping } from './popping.js'
 import type { RetryLimit } from './retry-limits.js'
 import { retryLimitOf } from './retry-limits.js'
@@ -354,7 +356,17 @@ export class GroupMember {
   }
 
   /** See {@link sendMessageBack}. */
-  sendMessageBack(message: MessageExt, delayLevel: number, { error, signal }: SendBackOptions): Promise<void> {
+  sendMessageBack(message: MessageExt, delayLevel: number, options: SendBackOptions): Promise<void> {
+    checkReceived('sendMessageBack()', message)
+    if (!isDelayLevel(delayLevel)) {
+      throw new InvalidArgumentError(
+        `sendMessageBack() takes a delay level such as 3, 0 for the default or −1 for the dead letters, and then its ` +
+          `options, not ${quoted(delayLevel)}`
+      )
+    }
+    checkOptions('sendMessageBack()', '{ error }', options)
+    checkOptionNames('sendMessageBack()', { error: true, signal: true }, options)
+    const { error, signal } = options
     const failure = error === undefined ? undefined : failureOf(this, message, toError(error))
     return sendMessageBack(this, message, { delayLevel, failure }, checkedSignal(signal))
   }

@@ -5,6 +5,7 @@ import { InvalidArgumentError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { AsyncTraceDispatcher } from '../../trace/async-trace-dispatcher.js'
+import { catchRejection, checkSynchronous } from '../config/synchronous.js'
 
 /**
  * How a listener call ended (`client/consumer/listener/ConsumeReturnType.java`). TIME_OUT means that it exceeded
@@ -141,6 +142,7 @@ export class ConsumerHooks {
     if (typeof hook?.filterMessage !== 'function') {
       throw new InvalidArgumentError('a FilterMessageHook must have the method filterMessage')
     }
+    checkSynchronous('the method filterMessage of a hook', hook.filterMessage)
     this.#filter.push(hook)
   }
 
@@ -158,15 +160,25 @@ export class ConsumerHooks {
 
   /** Returns the messages that pass the filter hooks (`impl/consumer/PullAPIWrapper.java#executeHook`). */
   filter(context: FilterMessageContext): readonly MessageExt[] {
-    for (const hook of this.#filter) this.#call(hook, 'picking messages', () => hook.filterMessage(context))
+    const fetched = new Set(context.msgList)
+    for (const hook of this.#filter) {
+      const before = [...context.msgList]
+      this.#call(hook, 'picking messages', () => hook.filterMessage(context))
+      // Whatever is missing from the list counts as consumed, so a list of copies would lose every message.
+      if (Array.isArray(context.msgList) && context.msgList.every(message => fetched.has(message))) continue
+      context.msgList = before
+      const text = 'msgList must stay an array of the fetched messages, as in msgList.filter(); all are delivered'
+      guarded(() => this.#report(new InvalidArgumentError(text), `hook ${hook.hookName} picking messages`))
+    }
     return context.msgList
   }
 
-  #call({ hookName }: { readonly hookName: string }, doing: string, work: () => void): void {
+  #call({ hookName }: { readonly hookName: string }, doing: string, work: () => unknown): void {
+    const fail = (error: unknown): void => guarded(() => this.#report(toError(error), `hook ${hookName} ${doing}`))
     try {
-      work()
+      catchRejection(work(), fail)
     } catch (error) {
-      guarded(() => this.#report(toError(error), `hook ${hookName} ${doing}`))
+      fail(error)
     }
   }
 }

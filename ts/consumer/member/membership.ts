@@ -3,10 +3,12 @@ import { ClientLifecycle } from '../../client/client-lifecycle.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { MessageModel } from '../../client/heartbeat.js'
-import { wrapNamespace } from '../../client/namespace.js'
+import { withoutNamespace, wrapNamespace } from '../../client/namespace.js'
 import { ServiceState } from '../../client/service-state.js'
 import { checkGroup } from '../../client/validators.js'
+import { ConfigError, excerpt } from '../../errors.js'
 import type { MemberConfig } from '../config/options.js'
+import { checkOneTopic, selectsSame } from '../subscription/subscription.js'
 import type { ConsumerKind } from './group-member.js'
 import { GroupMember } from './group-member.js'
 import { ConsumerHooks } from './hooks.js'
@@ -66,12 +68,46 @@ export class Membership<Config extends GroupConfig = GroupConfig> {
     this.hooks = new ConsumerHooks(this.lifecycle.status.report)
   }
 
+  /**
+   * Before the start, a second subscription to a topic is meant as an addition, but would replace the first. The group
+   * would then skip the messages of the first for good.
+   *
+   * @param isSameOtherwise whether it has the definition and the handlers of the first
+   * @throws ConfigError if the topic has another subscription, and `start()` has not been called
+   */
+  checkFirst(subscription: SubscriptionData, isSameOtherwise: boolean): void {
+    const first = this.subscriptions.get(subscription.topic)
+    if (first === undefined || this.lifecycle.state !== ServiceState.CREATE_JUST) return
+    if (isSameOtherwise && selectsSame(first, subscription)) return
+    throw new ConfigError(
+      `topic ${withoutNamespace(this.config.namespace, first.topic)} already has a subscription, to ` +
+        `'${excerpt(first.subString)}', and a consumer has one for each topic: name all tags in one call, as in ` +
+        "'A || B' or with handlers { A: first, B: second }, or call unsubscribe() first to replace it"
+    )
+  }
+
+  /**
+   * After a failed start the listener may be replaced, because it may have been the cause.
+   *
+   * @throws ClientStateError after `start()`; ConfigError if the consumer has another listener
+   */
+  checkFirstListener(present: unknown, listener: unknown): void {
+    this.lifecycle.checkFresh()
+    if (present === undefined || present === listener || this.lifecycle.state !== ServiceState.CREATE_JUST) return
+    throw new ConfigError(
+      `the consumer of group ${this.config.consumerGroup} already has a listener, which gets all its messages: branch ` +
+        'in that listener, or with a PushConsumer pass a handler to subscribe() for each topic'
+    )
+  }
+
   subscribe(subscription: SubscriptionData): void {
     this.subscriptions.set(subscription.topic, subscription)
     this.member?.subscribe(subscription)
   }
 
+  /** @throws InvalidArgumentError if it is not the name of a topic */
   unsubscribe(topic: string): void {
+    checkOneTopic(topic)
     const wireTopic = wrapNamespace(this.config.namespace, topic)
     this.subscriptions.delete(wireTopic)
     this.member?.unsubscribe(wireTopic)

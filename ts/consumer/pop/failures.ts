@@ -27,8 +27,8 @@ export interface Verdict {
   /** Whether the message becomes a dead letter although it has attempts left. */
   readonly isFinal: boolean
   readonly failure: MessageFailure | undefined
-  /** It is called only for a retry, because it may run the application's `backoff`. */
-  delayMs(): number
+  /** It is called only for a retry, because it may run the application's `backoff`. Null makes a dead letter. */
+  delayMs(): number | null
 }
 
 /** Has a failed message retried later, or makes it a dead letter. */
@@ -39,11 +39,13 @@ export async function settleFailed(
 ): Promise<'retrying' | 'dead'> {
   const { checkpoint, retries } = delivery
   const { failure } = verdict
-  if (verdict.isFinal || !allowsDelivery(retries, await transport.retryLimit(checkpoint), 'next')) {
+  const isLast = verdict.isFinal || !allowsDelivery(retries, await transport.retryLimit(checkpoint), 'next')
+  const wantedMs = isLast ? null : verdict.delayMs()
+  if (wantedMs === null) {
     await delivery.replace({ delayLevel: DEAD_LETTER, failure })
     return 'dead'
   }
-  const delayMs = Math.min(Math.ceil(verdict.delayMs()), MAX_INVISIBLE_TIME_MS)
+  const delayMs = Math.min(Math.ceil(wantedMs), MAX_INVISIBLE_TIME_MS)
   // In an ordered read, an invisible message would block its queue for the whole delay.
   const wouldBlock = !isOfProxy(checkpoint) && closesRetryQueue(checkpoint)
   if (wouldBlock) await delivery.replace({ ...exactDelay(delayMs), failure })

@@ -1,4 +1,3 @@
-import type { ErrorReporter } from '../../diagnostics.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { failureOf } from '../config/record-failure.js'
 import type { RetryOptions } from '../config/retry.js'
@@ -54,16 +53,13 @@ export class PopRetries {
       postpone: change => leases.postpone(message, change),
       replace: retry => leases.replace(message, storeCopy(transport, checkpoint, message, retry))
     }
-    const byLevel = (): number =>
-      delayLevel === 0 ? retryDelayMs(this.#options, message, context.report) : defaultDelayMs(delayLevel)
+    const byLevel = (): number | null => {
+      const ms = delayLevel === 0 ? backoffOf(this.#options, message, context.report) : defaultDelayMs(delayLevel)
+      return ms === undefined ? usualDelayMs(delivery.retries) : ms
+    }
     const failure = failureOf(context, message, error)
     await settleFailed(transport, delivery, { isFinal: delayLevel < 0, failure, delayMs: () => delayMs ?? byLevel() })
   }
-}
-
-/** The delay of a message's next retry, unless its listener chose one. */
-export function retryDelayMs(options: RetryOptions, message: MessageExt, report: ErrorReporter): number {
-  return backoffOf(options, message, report) ?? usualDelayMs(retriesUsed(message))
 }
 
 /** The delay of the next retry without a `backoff`, by the retries that a message has used. */

@@ -10,9 +10,10 @@ import type { AnyTopic, NameOr } from '../../message/typed-topic.js'
 import { nameOf } from '../../message/typed-topic.js'
 import { MAX_TIMER_MS, int, optionalInt, readOptions, timeMs } from '../../options.js'
 import { timers } from '../../timers.js'
+import { checkNoHandler, checkOptions, checkReceived } from '../config/call-arguments.js'
 import type { Received } from '../config/deserializer.js'
 import { MAX_INVISIBLE_TIME_MS, withPushDefaults } from '../config/options.js'
-import { NonRetryableError } from '../listener/non-retryable-error.js'
+import { isNonRetryable } from '../listener/non-retryable-error.js'
 import { DeliveryHooks } from '../lite-pull/delivery-hooks.js'
 import { GroupConsumer } from '../member/group-consumer.js'
 import { Membership } from '../member/membership.js'
@@ -110,16 +111,21 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
   }
 
   /**
-   * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members of
-   * a group should have the same filter on a topic.
+   * Subscribes to a topic, before or after `start()`. A running consumer changes its filter with another call. All
+   * members of a group should have the same filter on a topic.
    *
    * @param topic a name, or the result of {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a
    *   message its type
-   * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}
+   * @param expression `*` or null for all messages, tags as in `TagA || TagB` or as a list, or a
+   *   {@link MessageSelector}
    * @throws InvalidArgumentError if the topic or the expression is invalid
+   * @throws ConfigError before `start()` if the topic has another subscription
    */
   subscribe<Topic extends AnyTopic = AnyTopic>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void {
-    this.#membership.subscribe(subscriptionOf(this.#config, topic, expression))
+    checkNoHandler('SimpleConsumer', arguments)
+    const subscription = subscriptionOf(this.#config, topic, expression)
+    this.#membership.checkFirst(subscription, this.#definitions.has(topic))
+    this.#membership.subscribe(subscription)
     this.#definitions.set(topic, this.#config.namespace)
   }
 
@@ -160,10 +166,10 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * @throws ClientStateError if the consumer is not running or has no subscription
    * @throws ConfigError if an option is unknown or invalid
    */
-  messages({ signal, ...options }: Pick<ReceiveOptions, 'invisibleTimeMs' | 'signal'> = {}): AsyncIterableIterator<
-    Received<Value>
-  > {
-    const { invisibleTimeMs = this.#config.invisibleTimeMs } = readOptions('messages()', INVISIBLE_TIME, options)
+  messages(options: Pick<ReceiveOptions, 'invisibleTimeMs' | 'signal'> = {}): AsyncIterableIterator<Received<Value>> {
+    checkOptions('messages()', '{ invisibleTimeMs, signal }', options)
+    const { signal, ...others } = options
+    const { invisibleTimeMs = this.#config.invisibleTimeMs } = readOptions('messages()', INVISIBLE_TIME, others)
     const request = { maxMessages: 1, invisibleTimeMs, waitMs: MAX_TIMER_MS, signal: checkedSignal(signal) }
     return this.#loop(this.#running(), request, callersOf(this.messages)[0]?.location)
   }
@@ -177,6 +183,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * @throws ClientStateError after the shutdown, or if `nack()` has scheduled a retry
    */
   async ack(message: MessageExt): Promise<boolean> {
+    checkReceived('ack()', message)
     const receives = this.#notClosed()
     const inTime = await receives.acknowledge(message)
     receives.leaveLoop(message)
@@ -191,15 +198,18 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * @throws ClientStateError if the message was already passed to `ack()` or `nack()`, or its invisible time has expired
    * @throws ConfigError if an option is unknown or invalid; otherwise as {@link ack}
    */
-  async nack(message: MessageExt, { error: thrown, ...options }: NackOptions = {}): Promise<void> {
-    const { delayMs } = readOptions('nack()', { delayMs: optionalInt(0, MAX_INVISIBLE_TIME_MS) }, options)
+  async nack(message: MessageExt, options: NackOptions = {}): Promise<void> {
+    checkReceived('nack()', message)
+    checkOptions('nack()', '{ error, delayMs }', options)
+    const { error: thrown, ...others } = options
+    const { delayMs } = readOptions('nack()', { delayMs: optionalInt(0, MAX_INVISIBLE_TIME_MS) }, others)
     const { leases, retries } = this.#notClosed().receiver
     leases.checkOpen(message)
     const error = thrown === undefined ? undefined : toError(thrown)
     await retries.sendBack(message, {
       error,
       delayMs,
-      delayLevel: error instanceof NonRetryableError ? DEAD_LETTER : 0
+      delayLevel: error !== undefined && isNonRetryable(error) ? DEAD_LETTER : 0
     })
     this.#receives!.leaveLoop(message)
     this.#receives!.count(message, 'failed')
@@ -223,7 +233,9 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
     await this.#notClosed().receiver.leases.change(message, invisibleTimeMs)
   }
 
-  #requestOf({ signal, ...options }: ReceiveOptions): ReceiveRequest {
+  #requestOf(given: ReceiveOptions): ReceiveRequest {
+    checkOptions('receive()', '{ maxMessages, invisibleTimeMs, waitMs }', given)
+    const { signal, ...options } = given
     const {
       maxMessages,
       waitMs,

@@ -11,6 +11,7 @@ import type { BrokerData } from '../../route/topic-route-data.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
 import type { MemberConfig } from '../config/options.js'
+import { catchRejection } from '../config/synchronous.js'
 import type { Others } from '../queues/hand-over.js'
 import { MemoryLimit } from '../queues/memory-limit.js'
 import type { Thresholds } from '../queues/pull-size.js'
@@ -243,10 +244,11 @@ export class Rebalance {
     }
     if (messageQueueListener === undefined) return
     const [all, assigned] = [readable, share].map(queues => queues.map(mq => queueWithoutNamespace(namespace, mq)))
+    const fail = (error: unknown): void => this.#report(toError(error), 'the messageQueueListener')
     try {
-      messageQueueListener(withoutNamespace(namespace, topic), all!, assigned!)
+      catchRejection(messageQueueListener(withoutNamespace(namespace, topic), all!, assigned!), fail)
     } catch (error) {
-      this.#report(toError(error), 'the messageQueueListener')
+      fail(error)
     }
   }
 }

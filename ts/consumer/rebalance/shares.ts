@@ -2,12 +2,13 @@ import { createHash } from 'node:crypto'
 import type { MemberList } from '../../client/member-list.js'
 import type { Allocation } from '../../client/heartbeat.js'
 import { queueWithNamespace } from '../../client/namespace.js'
-import type { MessageQueue } from '../../message/message-queue.js'
-import { compareMessageQueues } from '../../message/message-queue.js'
+import { ConfigError } from '../../errors.js'
+import { MessageQueue, compareMessageQueues } from '../../message/message-queue.js'
 import { allocateMessageQueueAveragely } from '../allocation/averagely.js'
 import { allocateMessageQueueBalanced } from '../allocation/balanced.js'
 import type { AllocateMessageQueueStrategy } from '../allocation/strategy.js'
 import type { MemberConfig } from '../config/options.js'
+import { catchRejection } from '../config/synchronous.js'
 import { listsOfOwnEntries } from './own-entries.js'
 
 /** Returns this member's queues among those of one topic. */
@@ -71,6 +72,11 @@ export class Shares {
     const countsEntries = strategy.name !== allocateMessageQueueBalanced.name
     const lists = countsEntries ? listsOfOwnEntries(members, this.#clientId) : [members]
     const wanted = lists.flatMap(list => strategy.allocate(consumerGroup, this.#clientId, queues, list))
+    // Anything else would match no queue, and leave this member idle without a word.
+    if (!wanted.every(mq => mq instanceof MessageQueue)) {
+      for (const each of wanted) catchRejection(each)
+      throw new ConfigError('allocate() of the allocateMessageQueueStrategy must return an array of the queues it gets')
+    }
     const keys = new Set(wanted.map(mq => queueWithNamespace(namespace, mq).key))
     // Some strategies also return queues of other topics, or queues that do not currently exist.
     return queues.filter(mq => keys.has(mq.key))

@@ -1,7 +1,7 @@
 import type { ClientConfig } from '../../client/client-config.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import { InvalidArgumentError, quoted } from '../../errors.js'
+import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Parser } from '../../message/schema.js'
 import { Refusal } from '../../message/schema.js'
@@ -24,7 +24,7 @@ export type TagFilter<Tag extends string> = Tag | readonly Tag[] | '*' | null | 
  */
 export type FilterOf<Topic extends AnyTopic> = GivenTopic<
   Topic,
-  string | null | MessageSelector,
+  string | readonly string[] | null | MessageSelector,
   TagFilter<TagOf<Topic>>
 >
 
@@ -34,24 +34,21 @@ export type FilterOf<Topic extends AnyTopic> = GivenTopic<
  * @throws InvalidArgumentError also if the filter has a tag that the definition does not have
  */
 export function subscriptionOf(
-  config: Pick<ClientConfig, 'namespace' | 'logger'>,
+  config: Pick<ClientConfig, 'namespace'>,
   topic: string | AnyTopic,
   filter: TagFilter<string> = null
 ): SubscriptionData {
-  const isList = isDefinition(topic) && Array.isArray(filter)
-  if (isList && (filter.length === 0 || !filter.every(tag => typeof tag === 'string' && tag.trim() !== ''))) {
-    throw new InvalidArgumentError(
-      `the filter of topic ${topic.name} must list one or more tags, not ${quoted(filter)}`
-    )
-  }
-  // Sorted, because the members of a group must have the same expression. `subscriptionTo()` refuses any other list.
-  const expression = isList ? filter.toSorted().join(' || ') : (filter as string | null | MessageSelector)
-  const subscription = subscriptionTo(config, nameOf(topic), expression)
+  const subscription = subscriptionTo(config.namespace, nameOf(topic), filter, definedTagsOf(topic))
   if (!isDefinition(topic)) return subscription
   checkWithoutNamespace(topic, config.namespace)
   const unknown = subscription.tagsSet.find(tag => topic['~schemas'].of(tag) === undefined)
   if (unknown !== undefined) throw new InvalidArgumentError(unknownTag(topic, unknown))
   return subscription
+}
+
+/** The tags of a definition that has some. */
+export function definedTagsOf(topic: string | AnyTopic): readonly string[] | undefined {
+  return isDefinition(topic) ? topic['~schemas'].tags : undefined
 }
 
 /** Received messages have their topic without the namespace, so none would match the definition. */
@@ -89,9 +86,9 @@ export class DefinedTopics implements Schemas {
     this.#topics.set(topic.name, message => schemas.of(schemas.tags === undefined ? undefined : message.tags) ?? other)
   }
 
-  /** Whether its topic was last subscribed with this definition. */
-  has(topic: AnyTopic): boolean {
-    return this.#definitions.get(topic.name) === topic
+  /** Whether its topic was last subscribed with this definition, or for a name without one. */
+  has(topic: string | AnyTopic): boolean {
+    return this.#definitions.get(nameOf(topic)) === (isDefinition(topic) ? topic : undefined)
   }
 
   /** Makes the messages of other topics unreadable. The group may have retries of topics that it read earlier. */

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { parseHandler, parseTagHandlers } from '../../../../ts/consumer/listener/handlers.js'
 import { Listeners } from '../../../../ts/consumer/listener/listeners.js'
 import type { MessageExt, PushConsumerOptions } from '../../../../ts/index.js'
-import { ConfigError, PushConsumer } from '../../../../ts/index.js'
+import { PushConsumer } from '../../../../ts/index.js'
 import { timers } from '../../../../ts/timers.js'
 import { ScriptedQueue } from '../../helpers/scripted-queue.js'
 import { withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -73,43 +73,9 @@ describe('handlers by tag', () => {
       assert.throws(() => create({}).subscribe('Jobs', given as never), { code: 'RMQ_ARGUMENT', message })
     }
   })
-
-  it('may be added to without a report', () => {
-    const reports: Error[] = []
-    const consumer = create({ onError: error => reports.push(error) })
-    consumer.subscribe('Jobs', { email: nothing })
-    consumer.subscribe('Jobs', { email: nothing, image: nothing })
-    assert.equal(reports.length, 0)
-    consumer.subscribe('Jobs', { image: nothing })
-    assert.equal(reports.length, 1)
-  })
 })
 
-function subscribed(): { consumer: PushConsumer; reports: Error[] } {
-  const reports: Error[] = []
-  const consumer = create({ namespace: 'ns', onError: error => reports.push(error) })
-  consumer.subscribe('Jobs', 'email', nothing)
-  return { consumer, reports }
-}
-
-describe('a second subscribe() to a topic', () => {
-  it('reports that it displaces a handler, with the topic and the remedy', () => {
-    const { consumer, reports } = subscribed()
-    consumer.subscribe('Jobs', 'image', () => undefined)
-    consumer.subscribe('Jobs', 'video')
-    assert.equal(reports.length, 2)
-    assert.ok(reports[0] instanceof ConfigError)
-    assert.match(reports[0].message, /^topic Jobs already has a handler .*a handler for each tag/)
-  })
-
-  it('reports nothing for the same handler, or after unsubscribe()', () => {
-    const { consumer, reports } = subscribed()
-    consumer.subscribe('Jobs', 'email || image', nothing)
-    consumer.unsubscribe('Jobs')
-    consumer.subscribe('Jobs', 'image', () => undefined)
-    assert.deepEqual(reports, [])
-  })
-
+describe('a replaced handler', () => {
   it('gives the messages to the new handler', () => {
     const listeners = new Listeners(1)
     for (const name of ['first', 'second'])

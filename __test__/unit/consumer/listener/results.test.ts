@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { runInNewContext } from 'node:vm'
+import { of, throwError } from 'rxjs'
 import type { PushConsumerOptions } from '../../../../ts/index.js'
 import { ScriptedQueue } from '../../helpers/scripted-queue.js'
 import { withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -34,12 +35,6 @@ for (const orderly of [false, true]) {
       })
     }
 
-    it('acknowledges if it is false, which is reported once', async t => {
-      const { outcomes, errors } = await consume(t, [false, null, { id: 1 }, false])
-      assert.deepEqual([outcomes, errors.length], [Array(4).fill('SUCCESS'), 1])
-      assert.match(errors[0]!.message, /returned false.*strictListenerResult/)
-    })
-
     for (const [what, generate] of Object.entries({
       generator: function* () {},
       'async generator': async function* () {}
@@ -51,19 +46,17 @@ for (const orderly of [false, true]) {
       })
     }
 
-    it('acknowledges if it is an Observable, which is reported once', async t => {
-      const observable = { subscribe: () => undefined, '@@observable': () => observable }
-      const { outcomes, errors } = await consume(t, [
-        { subscribe: () => undefined },
-        [].values(),
-        observable,
-        observable
-      ])
-      assert.deepEqual([outcomes, errors.length], [Array(4).fill('SUCCESS'), 1])
-      assert.match(errors[0]!.message, /returned an Observable.*lastValueFrom/)
+    it('is seen by hooks only when the work that it stands for has ended', async t => {
+      const { outcomes } = await consume(t, [of(1), throwError(() => new Error('no stock'))])
+      assert.deepEqual(outcomes, ['SUCCESS', 'EXCEPTION'])
     })
 
-    for (const result of [false, null, true, 0, 'done', { id: 1 }]) {
+    it('acknowledges if it only resembles work', async t => {
+      const results = [null, { subscribe: () => undefined }, [].values()]
+      assert.deepEqual(await consume(t, results), { outcomes: Array(3).fill('SUCCESS'), errors: [] })
+    })
+
+    for (const result of [null, true, 0, 'done', { id: 1 }]) {
       it(`is a failure under strictListenerResult if it is ${JSON.stringify(result)}`, async t => {
         const { outcomes, errors } = await consume(t, [result], { strictListenerResult: true })
         assert.deepEqual(outcomes, ['FAILED'])

@@ -1,16 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { MessageSelector } from '../../../../ts/consumer/subscription/message-selector.js'
-import { buildSubscriptionData, warningAbout } from '../../../../ts/consumer/subscription/subscription.js'
+import { buildSubscriptionData } from '../../../../ts/consumer/subscription/subscription.js'
+import { expressionFor } from '../../../../ts/consumer/subscription/tags.js'
 import { InvalidArgumentError } from '../../../../ts/errors.js'
-
-function doubt(expression: string): string | undefined {
-  return warningAbout(buildSubscriptionData('T', expression, 1))
-}
 
 describe('a subscription', () => {
   it('to everything has no tags', () => {
-    for (const expression of ['*', '', ' * ', null]) {
+    for (const expression of ['*', ' * ', ['*'], null]) {
       const { subString, tagsSet, codeSet } = buildSubscriptionData('T', expression, 1)
       assert.deepEqual([subString, tagsSet, codeSet], ['*', [], []])
     }
@@ -24,8 +21,7 @@ describe('a subscription', () => {
   })
 
   it('to no tag at all is refused', () => {
-    // The list is what a program in JavaScript may hand over.
-    for (const expression of ['||', ' || ', ['A', 'B'] as unknown as string]) {
+    for (const expression of ['||', ' || ', '', []]) {
       assert.throws(() => buildSubscriptionData('T', expression, 1), InvalidArgumentError)
     }
   })
@@ -39,27 +35,27 @@ describe('a subscription', () => {
     assert.throws(() => MessageSelector.bySql(' '), InvalidArgumentError)
   })
 
-  it('to what is hardly a tag is doubted, and told what it is taken for', () => {
-    const usual = ['*', 'TagA || TagB', 'a', 'order.created||order-paid', 'a/b:c@d#1', '\u8ba2\u5355', 'nullable']
-    for (const expression of usual) assert.equal(doubt(expression), undefined)
-    const unusual = [
-      "Tag = 'a'",
-      'a,b',
-      'a;b',
-      'a|b',
-      'a b',
-      '${tag}',
-      'a && b',
-      'order.*',
-      '!a',
-      '* || a',
-      'undefined'
+  it('to a list, or to tags in quotes, has the expression that brokers and other members know', () => {
+    assert.equal(buildSubscriptionData('T', ['b', 'a'], 1).subString, 'a || b')
+    assert.equal(buildSubscriptionData('T', 'c || "a,b"', 1).subString, 'a,b || c')
+  })
+
+  it('to tags with punctuation that no filter syntax has needs no quotes', () => {
+    const tags = [
+      'order.created',
+      'order-paid',
+      'a/b:c@d#1',
+      '\u8ba2\u5355',
+      'nullable',
+      'Outer$Inner',
+      'paid(v2)',
+      'c++'
     ]
-    for (const expression of unusual)
-      assert.match(doubt(expression) ?? '', /^the expression .* for topic T only matches/)
-    assert.match(
-      doubt('a || b,c')!,
-      /^the expression "a \|\| b,c" .* whose tag is exactly "a" or "b,c"; tags are written/
-    )
+    assert.deepEqual(buildSubscriptionData('T', tags.join('||'), 1).tagsSet, tags)
+  })
+
+  it('by the expression for any tags has exactly these', () => {
+    const tags = ['"quoted"', 'a b', 'a,b', 'order.*', 'plain', 'undefined']
+    assert.deepEqual(buildSubscriptionData('T', expressionFor(tags), 1).tagsSet, tags)
   })
 })
