@@ -20,6 +20,30 @@ async function producerOf(cluster: FakeCluster, options: Partial<ProducerOptions
   return producer
 }
 
+describe("Apache's 5.5.1 with authorization, which refuses a request that it has no rule for", () => {
+  const refusal = { code: 16, remark: 'authorization context is empty.' }
+
+  it('counts as not supporting that request', async () => {
+    await using broker = await FakeServer.start((request, socket) => socket.write(reply(request, refusal)))
+    await using nameServer = await FakeServer.start((request, socket) =>
+      socket.write(knows(['a', broker.address])(request))
+    )
+    await using admin = new Admin({ namesrvAddr: nameServer.address })
+    await admin.start()
+    await assert.rejects(admin.brokers.haStatus(broker.address), NotSupportedError)
+  })
+
+  it('passes the check of health, whose heartbeat has no group', async () => {
+    await using cluster = await FakeCluster.start('a')
+    cluster.scripts.set(RequestCode.HEART_BEAT, (request, socket) => {
+      const hasGroup = String(request.body).includes('groupName')
+      socket.write(reply(request, hasGroup ? {} : refusal))
+    })
+    await using producer = await producerOf(cluster, { topics: ['T'] })
+    assert.equal((await producer.health()).healthy, true)
+  })
+})
+
 describe('a request that an old server would never respond to', () => {
   it('is not sent, and delays no message', async () => {
     await using cluster = await FakeCluster.start('a')

@@ -17,6 +17,7 @@ import { LONG_POLL_MS, Source } from '../pop/source.js'
 import type { FetchLimit } from '../queues/fetch-limit.js'
 import type { Batch } from './batch.js'
 import { batchesOf, takesTurns } from './batch.js'
+import { BornTime } from './born-time.js'
 import { invokeLite } from './requests.js'
 import type { LiteSources } from './sources.js'
 import { SubscriptionSync } from './subscription-sync.js'
@@ -36,6 +37,7 @@ export class LiteSource extends Source<Batch> {
   readonly #parent: MessageQueue
   readonly #fetchLimit: FetchLimit
   readonly #backoff = new Backoff(20, 1_000)
+  readonly #bornTime = new BornTime()
   /** What the last response has said; see {@link takesTurns}. */
   #takesTurns: boolean | undefined
 
@@ -150,6 +152,7 @@ export class LiteSource extends Source<Batch> {
     }
     const response = await this.#invoke(pop, fields, LONG_POLL_MS + LONG_POLL_MARGIN_MS)
     this.#takesTurns = takesTurns(response)
+    this.#bornTime.note(pop, response, member.instance.routes.masterAddress(this.brokerName) ?? '')
     const { gaps } = response.extFields
     if (gaps !== undefined) reportGaps(member, this.brokerName, this.subscription.topic, gaps)
     if (response.body.length === 0) this.foundNothing(pop)
@@ -194,8 +197,7 @@ export class LiteSource extends Source<Batch> {
       topic: this.subscription.topic,
       invisibleTime: invisibleTimeMs,
       pollTime: pollMs,
-      // The broker substitutes its own time.
-      bornTime: 0,
+      bornTime: this.#bornTime.of(pollMs),
       bname: this.brokerName,
       ...fields
     }
