@@ -37,11 +37,14 @@ export interface Capabilities {
   readonly hasTimers: boolean
   /** Whether topics have attributes, such as a type. A broker without them accepts and ignores them. */
   readonly hasAttributes: boolean
-  /** Whether a search by time finds the first message at or after it, and not the nearest. */
+  /**
+   * Whether a search by time finds the first message at or after it, and not the nearest (`store/ConsumeQueue.java` of
+   * 5.1.0).
+   */
   readonly searchesExactly: boolean
   /** Whether a broker can say that a group has no offset. Otherwise it returns 0 for a young queue. */
   readonly reportsMissingOffsets: boolean
-  /** Whether a signature may cover the field `_UNIQUE_KEY_QUERY` (`acl/plain/PlainAccessValidator.java` of 4.9.7). */
+  /** Whether a signature may cover the field `_UNIQUE_KEY_QUERY` (`acl/plain/PlainAccessResource.java` of 5.0.0). */
   readonly signsQueryFlag: boolean
   /** Whether it is certain to know the language `NODE_JS` (`remoting/protocol/LanguageCode.java`). */
   readonly knowsNodeJs: boolean
@@ -99,16 +102,10 @@ const CHANGES: readonly (readonly [release: string, version: number, changes: Pa
   [
     '5.0.0',
     412,
-    {
-      nameServerIgnoresUnknown: false,
-      hasTimers: true,
-      hasAttributes: true,
-      searchesExactly: true,
-      reportsMissingOffsets: true,
-      signsQueryFlag: true
-    }
+    { nameServerIgnoresUnknown: false, hasTimers: true, hasAttributes: true, reportsMissingOffsets: true }
   ],
-  ['5.1.0', 432, { lists: 'safe' }],
+  ['5.1.0', 432, { lists: 'safe', signsQueryFlag: true }],
+  ['5.1.1', 434, { searchesExactly: true }],
   ['5.3.2', 476, { knowsNodeJs: true }],
   ['5.3.4', 480, { copiesListHeader: false }],
   ['5.5.0', 512, { knowsSuspend: true }],

@@ -55,7 +55,7 @@ export class OldServers {
     return FOR_NAME_SERVERS.has(code) ? NAME_SERVER_PROBE : BROKER_PROBE
   }
 
-  /** The request as its server can verify it. Without the flag, a broker of 4.x finds the same messages. */
+  /** The request as its server can verify it. Without the flag, a broker before 5.1.0 finds the same messages. */
   fit(address: string, request: RemotingRequest): RemotingRequest {
     if (request.code !== RequestCode.QUERY_MESSAGE) return request
     if (capabilitiesOf(this.#versions.get(address) ?? 0).signsQueryFlag) return request
