@@ -79,7 +79,8 @@ export const CLIENT_OPTIONS = {
     return given
   }),
   /**
-   * A namespace that is sent as a header of every request, for servers that support it. Names are not changed.
+   * A namespace that is sent as a header of every request, for hosted services that support it. Names are not changed.
+   * This package's broker refuses it: use `namespace` there.
    * @default none
    */
   namespaceV2: optionalStr(),

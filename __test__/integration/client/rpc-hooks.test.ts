@@ -111,9 +111,9 @@ describe('hooks of a client', () => {
     assert.ok(recorder.answers.some(([code, answer]) => code === RequestCode.PULL_MESSAGE && answer === 0))
   })
 
-  it('see replies under their own code, and the namespace goes along', async () => {
+  it('see replies under their own code', async () => {
     const recorder = new Recorder()
-    const options = { namesrvAddr: server.nameServerAddress, rpcHook: recorder, namespaceV2: 'ns' }
+    const options = { namesrvAddr: server.nameServerAddress, rpcHook: recorder }
     await using producer = new Producer({ ...options, producerGroup: 'hooked' })
     await producer.start()
     const reply = withProperties(new Message({ topic: 'Hooked', body: 'pong' }), { MSG_TYPE: 'reply' })

@@ -194,6 +194,8 @@ pub(crate) struct Session {
     /// Requests of the current read, while their latency is measured.
     pub(super) served: Vec<Served>,
     pub(super) is_measured: bool,
+    /// Its client is known to have no `namespaceV2`.
+    pub(super) lacks_namespace: bool,
     /// While this broker forwards its requests.
     pub(super) link: Option<Link>,
     pub(super) quotas: SessionQuotas,

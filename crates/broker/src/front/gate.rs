@@ -1,4 +1,4 @@
-//! The one gate that every request passes: identity, permission, shutdown, role, quotas.
+//! The one gate that every request passes: namespace, identity, permission, shutdown, role, quotas.
 
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::access::authorize;
@@ -12,11 +12,12 @@ use rocketmq_remoting::{Connection, Trust};
 use super::context::{Call, name_of};
 use super::denial::refusal;
 use super::forward::{Forwarding, forward};
-use super::quotas;
 use super::table::{Class, Row};
+use super::{namespace, quotas};
 
 /// Checks a request, and forwards it or runs its handler if it passes. A code without a row has no handler.
 pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Forwarding<'_>>) -> Handled {
+    namespace::check(&mut call, row)?;
     let Call { front, core, connection, request, .. } = call;
     let config = front.access.config();
     // Controllers do not sign it, and nothing in it is trusted.

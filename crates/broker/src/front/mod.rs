@@ -31,6 +31,7 @@ mod keeper_relay;
 mod link;
 mod lite;
 mod message_state;
+mod namespace;
 mod offsets;
 mod oneway_notices;
 pub(crate) mod oneways;
