@@ -106,6 +106,26 @@ describe('on two masters', { concurrency: 4 }, () => {
     await fill(await grow(topic, 'a', 3, queues), 'waiting')
     assert.equal(await pop(2), '0 2 1,2')
   })
+
+  it('a new POP group starts at the time that its pop names', async () => {
+    const topic = 'PoppedSince'
+    const request = {
+      consumerGroup: topic,
+      topic,
+      queueId: '0',
+      maxMsgNums: '32',
+      invisibleTime: '60000',
+      initMode: '2'
+    }
+    const pop = (more: object) => rawCommand(portOf('a'), RequestCode.POP_MESSAGE, { ...request, ...more })
+    const queues = await grow(topic, 'a', 1)
+    await fill(queues, 'old')
+    const initTime = Date.now() + 1
+    await until('the next millisecond', () => Date.now() > initTime)
+    await fill(queues, 'new')
+    assert.match((await pop({})).remark!, /needs initTime/)
+    assert.equal((await pop({ initTime: String(initTime) })).extFields?.['msgOffsetInfo'], '0 0 3,4')
+  })
 })
 
 it('the start of a group without autoCommit survives a restart of the broker, in a recreated topic', async () => {

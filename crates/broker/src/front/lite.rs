@@ -11,7 +11,7 @@ use rocketmq_broker_core::ops::backlog::check_may_block;
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, dispatch_again, subscribe};
 use rocketmq_broker_core::ops::lite::pop::{Pace, Popper, pop_or_hold};
 use rocketmq_broker_core::ops::pop::hold::{OnPopped, end_held_pops};
-use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped};
+use rocketmq_broker_core::ops::pop::{self, PopRequest, PopStart, Popped};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::header::{PopLiteMessageRequestHeader, PopMessageResponseHeader};
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, excerpt, response_code};
@@ -109,7 +109,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         min_priority: 0,
         invisible_time: fields.invisible_time,
         wait: Duration::from_millis(fields.poll_time.try_into().unwrap_or_default()),
-        from_start: true,
+        start: PopStart::First,
         orderly: true,
         attempt_id: fields.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
         is_renewed: fields.renews == Some(true),

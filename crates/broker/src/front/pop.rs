@@ -9,7 +9,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop::hold::{
     OnNotified, OnPopped, end_held_pops, held_pops, notify_or_hold, pop_after_acks, pop_or_hold,
 };
-use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped, PoppedMessage};
+use rocketmq_broker_core::ops::pop::{self, PopRequest, PopStart, Popped, PoppedMessage};
 use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
 use rocketmq_codec::header::{PopMessageRequestHeader, PopMessageResponseHeader};
 use rocketmq_codec::message::properties::{self, name};
@@ -29,7 +29,7 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { front, core, connection, session, request, out, .. } = call;
     let fields: PopMessageRequestHeader<'_> = header(request)?;
-    let pop = typed(core, channel, &fields)?;
+    let pop = typed(core, channel, request, &fields)?;
     if fields.ends_held == Some(true) {
         end_held_pops(core, &pop);
     }
@@ -67,7 +67,7 @@ pub(super) fn peek_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, session, request, out, .. } = call;
     let fields: PopMessageRequestHeader<'_> = header(request)?;
-    let peeked = pop::peek(core, &typed(core, channel, &fields)?, &mut session.records)?;
+    let peeked = pop::peek(core, &typed(core, channel, request, &fields)?, &mut session.records)?;
     let response =
         Response { has_handles: false, ..Response::to(core, request, &fields.topic, response_code::PULL_NOT_FOUND) };
     response.write(Ok(peeked), &session.records, out)
@@ -91,7 +91,7 @@ pub(super) fn notification(mut call: Call<'_>) -> Handled {
             Err(refusal) => responder.refuse(&refusal),
         })
     };
-    match notify_or_hold(core, typed(core, channel, &header(request)?)?, later) {
+    match notify_or_hold(core, typed(core, channel, request, &header(request)?)?, later) {
         Err(refusal) if refusal.code == response_code::POLLING_FULL => succeed(request, out, fields(false, true)),
         result => result?.map_or(Ok(()), |has_messages| succeed(request, out, fields(has_messages, false))),
     }
@@ -100,13 +100,14 @@ pub(super) fn notification(mut call: Call<'_>) -> Handled {
 pub(super) fn polling_info(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, request, out, .. } = call;
-    let count = held_pops(core, &typed(core, channel, &header(request)?)?)?;
+    let count = held_pops(core, &typed(core, channel, request, &header(request)?)?)?;
     succeed(request, out, |frame| frame.ext_i64("pollingNum", count as i64))
 }
 
 fn typed(
     core: &Core,
     channel: Arc<dyn ClientChannel>,
+    command: &Command<'_>,
     request: &PopMessageRequestHeader<'_>,
 ) -> Result<PopRequest, Refusal> {
     let expression = request.exp.as_deref().unwrap_or_default();
@@ -121,7 +122,7 @@ fn typed(
         min_priority: if request.poll_time > 0 { 0 } else { request.min_priority.unwrap_or_default() },
         invisible_time: request.invisible_time,
         wait: Duration::from_millis(request.poll_time.try_into().unwrap_or_default()),
-        from_start: request.init_mode == 0,
+        start: start_of(command, request.init_mode)?,
         orderly: request.order && !(request.any_order == Some(true) && pop::allows_any_order(core)),
         attempt_id: request.attempt_id.as_deref().map(Into::into),
         is_renewed: request.renews == Some(true),
@@ -130,6 +131,17 @@ fn typed(
             .timeout
             .map(|ms| core.connection_clock().uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
     })
+}
+
+/// Apache's clients after 5.5.1 can start at a time (`PopMessageRequestHeader.java#checkFields`).
+fn start_of(request: &Command<'_>, init_mode: i32) -> Result<PopStart, Refusal> {
+    match init_mode {
+        0 => Ok(PopStart::First),
+        2 => request.ext.get("initTime").and_then(|time| time.parse().ok()).map(PopStart::Time).ok_or_else(|| {
+            Refusal::new(response_code::INVALID_PARAMETER, "initMode 2 needs initTime, in milliseconds since the epoch")
+        }),
+        _ => Ok(PopStart::Last),
+    }
 }
 
 /// An extension of the responses to both kinds of pop.

@@ -10,7 +10,7 @@ use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::pop::hold::{OnPopped, pop_or_hold};
-use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
+use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest, PopStart};
 use rocketmq_broker_core::ops::verdict::check_empty;
 use rocketmq_broker_core::subscription::Subscription;
 use rocketmq_codec::Refusal;
@@ -113,7 +113,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             min_priority: 0,
             invisible_time,
             wait,
-            from_start: false,
+            start: PopStart::Last,
             orderly: config.consume_message_orderly,
             attempt_id: request.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
             is_renewed: false,

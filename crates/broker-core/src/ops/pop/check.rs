@@ -28,6 +28,17 @@ const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
 static POPS: AtomicU64 = AtomicU64::new(0);
 
+/// Where a group starts in the queues of a topic that is new to it (`common/constant/ConsumeInitMode.java`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PopStart {
+    /// At the first message.
+    First,
+    /// At the last message.
+    Last,
+    /// At the first message stored at or after this time, in milliseconds since the epoch.
+    Time(i64),
+}
+
 /// A pop.
 #[derive(Debug)]
 pub struct PopRequest {
@@ -50,8 +61,8 @@ pub struct PopRequest {
     pub invisible_time: i64,
     /// How long the pop is held if it finds nothing.
     pub wait: Duration,
-    /// Whether a new group starts at the first message of a queue instead of the last.
-    pub from_start: bool,
+    /// Where a new group starts.
+    pub start: PopStart,
     /// A queue delivers nothing more until its last batch is acknowledged or visible again.
     pub orderly: bool,
     /// An orderly pop with the id of the previous one gets the same batch again, as after a lost response.

@@ -13,10 +13,10 @@ use rocketmq_codec::level::Level;
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Unparker, event_loop};
-use rocketmq_store::{GetResult, GetStatus, MessageStore, StoreError};
+use rocketmq_store::{Boundary, GetResult, GetStatus, MessageStore, StoreError};
 
-pub use self::check::PopRequest;
 use self::check::{CheckedPop, PopTopic, check_pop};
+pub use self::check::{PopRequest, PopStart};
 use super::access::authorize_retries;
 use super::backlog::is_old;
 use super::forbidden_retries::screen;
@@ -28,7 +28,7 @@ use crate::error::store_error;
 use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
 use crate::group::{ReadFilter, attempts, is_for_others_only, skips};
-use crate::lanes::blocking::{check_may_read_queue, must_block};
+use crate::lanes::blocking::{check_may_block, check_may_read_queue, must_block};
 use crate::meta::offsets::Offsets;
 use crate::meta::order_info::OrderInfo;
 use crate::names;
@@ -385,7 +385,7 @@ impl<'a> Reading<'a> {
         let (Core { store, meta, .. }, group, name) = (self.core, &*self.request.group, topic.name());
         let committed = meta.offsets.on_topic(group, name);
         let is_new = committed.values().all(|offset| *offset < 0);
-        if !is_new || self.request.from_start || name.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+        if !is_new || self.request.start == PopStart::First || name.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
             return Ok(committed);
         }
         let first_offset = |queue_id| {
@@ -394,6 +394,11 @@ impl<'a> Reading<'a> {
             }
             let (min, max) = store.offsets(&*topic.queue(store, queue_id).map_err(store_error)?);
             check_may_read_queue(store, name, queue_id, 0)?;
+            if let PopStart::Time(time) = self.request.start {
+                check_may_block()?;
+                let offset = store.offset_by_time(name, queue_id, time, Boundary::Lower).map_err(store_error)?;
+                return Ok((queue_id, offset.max(min)));
+            }
             let is_young = self.core.groups.is_young(name, queue_id)?;
             // Apache's broker includes the last message, so that one sent just before the first pop is not missed.
             Ok((queue_id, if is_young { 0 } else { min.max(max - 1) }))
