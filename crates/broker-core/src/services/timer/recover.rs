@@ -12,6 +12,7 @@ use crate::services::runner::Attempt;
 
 /// The one cause of a rebuild that is no repair.
 const IN_MEMORY: &str = "the wheel has no file";
+const SNAPSHOTS: &str = "Apache's broker has kept the wheel in snapshots (timerWheelSnapshotFlush)";
 const OTHER_PRECISION: &str = "timerPrecisionMs has changed, or the wheel is damaged";
 
 impl Timers {
@@ -28,6 +29,9 @@ impl Timers {
         }
         if self.checkpoint.is_copy {
             return Ok(Some(WAS_SLAVE));
+        }
+        if self.wheel.had_snapshots {
+            return Ok(Some(SNAPSHOTS));
         }
         let start = self.checkpoint.log_end;
         if !self.wheel.has_file() || !(self.log.start()..=self.log.end()).contains(&start) || self.queue_offset == 0 {

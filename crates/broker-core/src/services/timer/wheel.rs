@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rocketmq_env::{File, Fs, OpenMode};
@@ -37,19 +37,33 @@ pub(super) struct Wheel {
     path: PathBuf,
     file: Option<Arc<dyn File>>,
     pub(super) is_in_memory: bool,
+    /// Whether Apache's broker had left snapshots at the start, so that the file was not read.
+    pub(super) had_snapshots: bool,
     slots: BTreeMap<i64, Slot>,
     changed: BTreeSet<i64>,
     /// The slot that was written last before the start, delivered or not. It shows which precision the file has.
     pub(super) newest: Option<(i64, Slot)>,
 }
 
+/// The files `timerwheel.<position>`. With `timerWheelSnapshotFlush`, Apache's 5.5.1 writes the wheel to those, and
+/// leaves `timerwheel` outdated (`TimerWheel.java#backup`).
+fn snapshots_of(fs: &dyn Fs, wheel: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = wheel.parent().map(|directory| fs.read_dir(directory)).transpose()?.unwrap_or_default();
+    let is_snapshot = |path: &PathBuf| {
+        let position = path.extension().and_then(|extension| extension.to_str()?.parse::<u64>().ok());
+        position.is_some() && path.file_stem() == wheel.file_name()
+    };
+    Ok(entries.into_iter().map(|entry| wheel.with_file_name(entry.name)).filter(is_snapshot).collect())
+}
+
 impl Wheel {
-    /// Reads the slots from `first` on. A file that is missing or truncated is an empty wheel, and is created by the
-    /// first flush.
+    /// Reads the slots from `first` on. A file that is missing, truncated or outdated is an empty wheel, and is created
+    /// by the first flush.
     pub(super) fn load(fs: Arc<dyn Fs>, path: PathBuf, first: i64) -> io::Result<Self> {
         let (mut slots, mut newest) = (BTreeMap::new(), None::<(i64, Slot)>);
+        let had_snapshots = !snapshots_of(&*fs, &path)?.is_empty();
         let file = match fs.open(&path, OpenMode::ReadWrite) {
-            Ok(file) if file.len()? == WHEEL_BYTES => Some(file),
+            Ok(file) if !had_snapshots && file.len()? == WHEEL_BYTES => Some(file),
             Ok(_) => None,
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
@@ -70,13 +84,14 @@ impl Wheel {
                 }
             }
         }
-        Ok(Self { fs, path, file, is_in_memory: false, slots, newest, changed: BTreeSet::new() })
+        Ok(Self { fs, path, file, is_in_memory: false, had_snapshots, slots, newest, changed: BTreeSet::new() })
     }
 
     /// A wheel that is never written. Removes the file of an earlier run, which would be out of date in a later one.
     pub(super) fn in_memory(fs: Arc<dyn Fs>, path: PathBuf) -> io::Result<Self> {
         let (slots, changed) = (BTreeMap::new(), BTreeSet::new());
-        let mut wheel = Self { fs, path, file: None, is_in_memory: true, slots, changed, newest: None };
+        let mut wheel =
+            Self { fs, path, file: None, is_in_memory: true, had_snapshots: false, slots, changed, newest: None };
         if wheel.fs.exists(&wheel.path)? {
             wheel.clear()?;
         }
@@ -151,6 +166,12 @@ impl Wheel {
         if self.fs.exists(&self.path)? {
             self.fs.remove_file(&self.path)?;
         }
+        let snapshots = snapshots_of(&*self.fs, &self.path)?;
+        if !snapshots.is_empty() {
+            // Without the snapshots, an outdated file that survived a power cut would be trusted.
+            self.sync_directory()?;
+        }
+        snapshots.iter().try_for_each(|snapshot| self.fs.remove_file(snapshot))?;
         self.sync_directory()
     }
 
