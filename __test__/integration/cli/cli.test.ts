@@ -69,14 +69,11 @@ describe('rocketmq-native broker', () => {
     using directory = new TemporaryDirectory()
     const file = join(directory.path, 'broker.conf')
     const data = join(directory.path, 'store')
-    await writeFile(
-      file,
-      `listenPort=0\nstorePathRootDir=${withEscapes(data)}\nbrokerName=from-file\nflushDiscType=SYNC_FLUSH\n`
-    )
+    await writeFile(file, `listenPort=0\nstorePathRootDir=${withEscapes(data)}\nbrokerName=from-file\nowner=shop\n`)
     await using broker = cli('broker', '--name-server-port', '0', '-c', file)
     const { nameServer } = await broker.untilServing()
     assert.ok(broker.stdout.includes(`data          ${data}\n`))
-    assert.match(broker.stderr, /^warning: flushDiscType: .* flushDiskType\?\n/)
+    assert.match(broker.stderr, /^warning: owner: no such setting\n/)
     await using send = cli('send', '-n', nameServer, '-t', 'Conf', 'x')
     assert.equal(await send.exited(), 0)
     assert.match(send.stdout, / from-file /)

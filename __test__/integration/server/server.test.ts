@@ -191,11 +191,11 @@ describe('startServer', () => {
     using directory = new TemporaryDirectory()
     await using server = await startServer({
       dataDir: directory.path,
-      configText: `brokerName=conf-broker\nstorePathRootDir=/nowhere\nlistenPorts=1\ndefaultTopicQueueNums=3\n`,
+      configText: `brokerName=conf-broker\nstorePathRootDir=/nowhere\nowner=shop\ndefaultTopicQueueNums=3\n`,
       config: { brokerName: 'option-broker' }
     })
     assert.equal(server.dataDir, directory.path)
-    assert.deepEqual(server.warnings, ['listenPorts: no such setting; did you mean listenPort?'])
+    assert.deepEqual(server.warnings, ['owner: no such setting'])
     await using producer = await startProducer(server, { defaultTopicQueueNums: 16 })
     const { messageQueue } = await producer.send({ topic: 'Conf', body: 'x' })
     assert.equal(messageQueue.brokerName, 'option-broker')

@@ -27,7 +27,7 @@ pub use rocketmq_broker_core::backup::restore::{check_state, restore, restored_s
 pub use rocketmq_broker_core::backup::topic::BackedUpTopic;
 pub use rocketmq_broker_core::config::{
     BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, OwnController, Placement,
-    ReplicationConfig,
+    ReplicationConfig, check_name_server_keys,
 };
 pub use rocketmq_broker_core::embedded::{EmbeddedStore, check_queue};
 pub use rocketmq_broker_core::error::BrokerError;

@@ -1,7 +1,7 @@
-//! Every name that Apache's 5.5.0 broker accepts in its configuration file: the fields of `BrokerConfig`,
-//! `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`, and those of `AuthConfig` that have no effect here.
+//! The names of Apache's settings, separated by spaces.
 
-/// The names, separated by spaces.
+/// Every name that Apache's broker 5.5.0 or 5.5.1 accepts in its configuration file: the fields of `BrokerConfig`,
+/// `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`, and those of `AuthConfig` that have no effect here.
 pub const APACHE_KEYS: &str = "\
     aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond authConfigPath \
     statefulAuthenticationCacheExpiredSecond statefulAuthenticationCacheMaxNum \
@@ -125,4 +125,40 @@ pub const APACHE_KEYS: &str = "\
     useStaticSubscription useTLS validateSystemTopicWhenUpdateTopic waitTimeMillsInAckQueue \
     waitTimeMillsInAdminBrokerQueue waitTimeMillsInHeartbeatQueue waitTimeMillsInLitePullQueue \
     waitTimeMillsInPullQueue waitTimeMillsInSendQueue waitTimeMillsInTransactionQueue wakeCommitWhenPutMessage \
-    wakeFlushWhenPutMessage warmMapedFileEnable writeBufferHighWaterMark writeBufferLowWaterMark writeWithoutMmap";
+    wakeFlushWhenPutMessage warmMapedFileEnable writeBufferHighWaterMark writeBufferLowWaterMark writeWithoutMmap \
+    metricsExportBatchSplitEnabled metricsExportBatchMaxConcurrent metricsExportOtelMemoryMode \
+    batchDeleteTopicMaxRate batchDeleteSubscriptionGroupMaxRate liteEventCapacityCacheTtlMs popOrderLockTimerTickMs \
+    popOrderLockTimerTicksPerWheel rocksdbMaxSizeAmplificationPercent popRocksdbBlockCacheSize \
+    popRocksdbWriteBufferSize rocksdbCQSelectiveDoubleWriteEnable maxCheckMessageReuseBufferSize \
+    correctMinOffsetMadviseEnable";
+
+/// The further names in any release since 4.0.0, and on the branch `develop` after 5.5.1. They include those of tiered
+/// storage, the broker container, the name server and the controller. Some hold a secret, so their values are not kept.
+pub const OTHER_APACHE_KEYS: &str = "\
+    batchWriteKvCqSize brokerConfigPaths brokerContainerIP clientRequestThreadPoolNums \
+    clientRequestThreadPoolQueueCapacity clusterName clusterTest commercialBigCount commercialEnable \
+    commercialTimerCount commercialTransCount commitLogRollingInterval commitLogRollingMinimumSize configName \
+    configStorePath consumerOffsetBatchIntervalMs controllerDLegerGroup controllerDLegerPeers controllerDLegerSelfId \
+    controllerRequestThreadPoolQueueCapacity controllerStorePath controllerThreadPoolNums controllerType \
+    defaultThreadPoolNums defaultThreadPoolQueueCapacity deleteTopicWithBrokerRegistration electMasterMaxRetryCount \
+    enableAllTopicList enableControllerInNamesrv enableElectUncleanMaster enableFastRemotingServer enableHAService \
+    enableTopicList enableTransparentRetry filterServerNums haSlaveFallbehindMax inBrokerContainer isEnableBatchPush \
+    isProcessReadEvent jraftConfig jRaftControllerRPCAddr jRaftElectionTimeoutMs jRaftGroupId jRaftInitConf \
+    jRaftScanWaitTimeoutMs jRaftServerId jRaftSnapshotIntervalSecs kvConfigPath liteOrderInfoReclaimEnable \
+    mapedFileSizeCommitLog mapedFileSizeConsumeQueue mappedFileSize maxCommitJitter maxDelayTime \
+    memTableFlushInterval needWaitForService notifyBrokerRoleChanged notifyMinBrokerIdChanged objectStoreAccessKey \
+    objectStoreBucket objectStoreEndpoint objectStoreSecretKey orderMessageEnable ossAccessKey ossBucket ossEndpoint \
+    ossSecretKey popPollingTimeoutJitterMillis processReadEvent productEnvName readAheadBatchSizeFactorThreshold \
+    readAheadCacheAfterReadExpireDuration readAheadCacheCreateExpireDuration readAheadCacheEnable \
+    readAheadCacheExpireDuration readAheadCacheSizeThresholdRate readAheadMaxFactor readAheadMessageCountThreshold \
+    readAheadMessageSizeThreshold readAheadMinFactor recordGetMessageResult returnOrderTopicConfigToBroker \
+    scanAvailableNameSrv scanInactiveMasterInterval scanNotActiveBrokerInterval serverLoadBalancerEnabled \
+    supportActingMaster suppressMinValueMetrics tieredBackendServiceProvider tieredMetadataServiceProvider \
+    tieredStorageLevel tieredStoreCommitLogMaxSize tieredStoreConsumeQueueMaxSize tieredStoreCrcCheckEnable \
+    tieredStoreDeleteFileEnable tieredStoreDeleteFileInterval tieredStoreDispatchMinFreeMemoryMaxBytes \
+    tieredStoreDispatchMinFreeMemoryRatio tieredStoreFilepath tieredStoreFilePath tieredStoreFileReservedTime \
+    tieredStoreGroupCommit tieredStoreGroupCommitCount tieredStoreGroupCommitSize tieredStoreGroupCommitTimeout \
+    tieredStoreIndexFileMaxHashSlotNum tieredStoreIndexFileMaxIndexNum tieredStoreIndexFileRollingIdleInterval \
+    tieredStoreMaxFallBehindSize tieredStoreMaxGroupCommitCount tieredStoreMaxPendingLimit \
+    transferMetadataJsonToRocksdb transferOffsetJsonToRocksdb unRegisterBrokerQueueCapacity updateNamesrvAddrInterval \
+    waitSecondsForService";

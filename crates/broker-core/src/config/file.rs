@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use rocketmq_auth::SecurityConfig;
 use rocketmq_codec::excerpt;
 use rocketmq_codec::invalid_value::InvalidValue;
-use rocketmq_codec::properties::{PropertiesError, Property, nearest, parse_properties};
+use rocketmq_codec::properties::{PropertiesError, Property, parse_properties};
 use rocketmq_store::FlushDiskType;
 
 use super::apache_keys::APACHE_KEYS;
 use super::settings::SETTINGS;
+use super::spelling::{is_apache_key, is_judged_as_security, meant_key};
 use super::{BrokerConfig, BrokerRole};
 
 /// A parsed configuration file.
@@ -31,6 +33,16 @@ pub enum ConfigError {
         line: usize,
         /// What is wrong, and what to do.
         what: &'static str,
+    },
+    /// The key is unknown, and near to a setting.
+    #[error("{}: no such setting; did you mean {meant}?", excerpt(key))]
+    Misspelt {
+        /// Line, from 1.
+        line: usize,
+        /// The key in the file.
+        key: String,
+        /// The setting.
+        meant: &'static str,
     },
     /// The value has the wrong type for the key.
     #[error("{key}={}: {invalid}{}", excerpt(value), if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
@@ -77,6 +89,7 @@ impl ConfigError {
     pub fn line(&self) -> usize {
         match self {
             Self::Malformed { line, .. }
+            | Self::Misspelt { line, .. }
             | Self::Security { line, .. }
             | Self::BadValue { line, .. }
             | Self::NotSupported { line, .. } => *line,
@@ -107,18 +120,15 @@ const ONLY_VALUES: &[(&str, &str)] = &[
     ("rocksdbCQDoubleWriteEnable", "false"),
     ("storeType", "default"),
     ("timerRocksDBEnable", "false"),
-    ("timerWheelSnapshotFlush", "false"),
     ("transRocksDBEnable", "false"),
 ];
 
 /// See [`BrokerConfigFile::can_do_without`].
-const ONCE_IGNORED: &str = "defaultMessageRequestMode defaultPopShareQueueNum enableRetryTopicV2 maxDelayTimeMills \
-    popFromRetryProbability popFromRetryProbabilityForPriority popPollingSize priorityOrderAsc useSeparateRetryQueue";
-const ONCE_IGNORED_OF_REPLICAS: &str = "allAckInSyncStateSet asyncLearner brokerElectionPriority brokerHeartbeatInterval \
+const ONLY_FOR_REPLICAS: &str = "allAckInSyncStateSet asyncLearner brokerElectionPriority brokerHeartbeatInterval \
     brokerIP2 checkSyncStateSetPeriod controllerAddr controllerHeartBeatTimeoutMills haHousekeepingInterval haListenPort \
     haMasterAddress haMaxTimeSlaveNotCatchup haSendHeartbeatInterval haTransferBatchSize inSyncReplicas minInSyncReplicas \
     slaveReadEnable slaveTimeout syncBrokerMetadataPeriod syncFromLastFile";
-const ONCE_IGNORED_OF_USERS: &str = "authenticationMetadataProvider authenticationProvider authenticationStrategy \
+const ONLY_FOR_USERS: &str = "authenticationMetadataProvider authenticationProvider authenticationStrategy \
     authenticationWhitelist authorizationMetadataProvider authorizationProvider authorizationStrategy authorizationWhitelist";
 
 /// Settings of Apache's that may have a password or a key in them.
@@ -142,10 +152,30 @@ pub(crate) fn as_listed<'a>(key: &str, value: &'a str) -> &'a str {
 }
 
 impl BrokerConfigFile {
-    /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.
+    /// Reads the text of a `broker.conf`. A misspelt key, or a value that cannot be honoured, is an error. A key without
+    /// effect is a warning. Of several lines with one key the last applies, as in Apache's broker.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let (file, errors) = Self::parse_leniently(text)?;
         errors.into_iter().next().map_or(Ok(file), Err)
+    }
+
+    /// As [`parse`](Self::parse), for a text that a person has written. It also refuses a comment after a value, which
+    /// would become a part of a name or a path. In generated lines, such a path is meant.
+    pub fn parse_written(text: &str) -> Result<Self, ConfigError> {
+        let file = Self::parse(text)?;
+        let without_escaped = text.replace(r"\#", "_");
+        for Property { line, key, value, .. } in parse_properties(&without_escaped)? {
+            let has_comment = value.contains(" #") || value.contains("\t#");
+            if has_comment && SETTINGS.iter().any(|setting| setting.key == key) && !file.can_do_without(&key) {
+                return Err(bad_value(
+                    line,
+                    key,
+                    value.trim(),
+                    r"a value without a comment (with # written as \#)".into(),
+                ));
+            }
+        }
+        Ok(file)
     }
 
     /// As [`parse`](Self::parse), without the lines that it refuses, and with their errors.
@@ -173,17 +203,14 @@ impl BrokerConfigFile {
         Ok((file, errors))
     }
 
-    /// Whether an invalid value of a key is only a warning. Earlier releases ignored these keys, so files have any value in
-    /// them. That stays harmless while the feature that they would make safer is off.
+    /// Whether an invalid value of a key is only a warning, because its feature is off, so that no value has an effect.
     fn can_do_without(&self, key: &str) -> bool {
         let BrokerConfig { replication, security, .. } = &self.config;
         let is_replicated =
             replication.controller_mode || replication.broker_role.unwrap_or_default() != BrokerRole::AsyncMaster;
         let is_secured = security.acl.authentication_enabled || security.acl.v1_enabled;
         let is_among = |keys: &str| keys.split(' ').any(|listed| listed == key);
-        is_among(ONCE_IGNORED)
-            || !is_replicated && is_among(ONCE_IGNORED_OF_REPLICAS)
-            || !is_secured && is_among(ONCE_IGNORED_OF_USERS)
+        !is_replicated && is_among(ONLY_FOR_REPLICAS) || !is_secured && is_among(ONLY_FOR_USERS)
     }
 
     fn apply(&mut self, property: Property) -> Result<(), ConfigError> {
@@ -208,12 +235,12 @@ impl BrokerConfigFile {
                 return Err(bad_value(line, key, value, invalid));
             }
             if has_lone_backslash {
-                self.warnings.push(format!(r"{key}={value}: a single \ counts for nothing; write \\ or /"));
+                return Err(bad_value(line, key, value, r"a value with \ written as \\ or /".into()));
             }
-            if value.contains(" #") {
-                self.warnings
-                    .push(format!("{key}={value}: all of that is the value; a comment needs a line of its own"));
-            }
+        } else if let Some(meant) = meant_key(&key, effective_keys())
+            && !is_judged_as_security(&key)
+        {
+            return Err(ConfigError::Misspelt { line, key, meant });
         } else {
             self.warnings.push(without_effect(&key));
         }
@@ -233,16 +260,32 @@ pub(crate) fn bad_value(line: usize, key: String, value: &str, invalid: InvalidV
     ConfigError::BadValue { line, key, value, invalid }
 }
 
-/// The warning for a key that this broker does not use.
+/// The names of the settings that this broker acts on.
+fn effective_keys() -> impl Iterator<Item = &'static str> {
+    let fixed = ONLY_VALUES.iter().map(|(key, _)| *key);
+    SETTINGS.iter().map(|setting| setting.key).chain(fixed).chain(SecurityConfig::keys())
+}
+
+/// Describes a key that this broker does not use.
 pub(crate) fn without_effect(key: &str) -> String {
-    if APACHE_KEYS.split(' ').any(|name| name == key) {
-        format!("{key}{NO_EFFECT}")
-    } else {
-        match nearest(key, APACHE_KEYS.split(' ').chain(SETTINGS.iter().map(|setting| setting.key))) {
-            Some(name) => format!("{key}: no such setting; did you mean {name}?", key = excerpt(key)),
-            None => format!("{key}: no such setting", key = excerpt(key)),
+    if is_apache_key(key) {
+        return format!("{key}{NO_EFFECT}");
+    }
+    match meant_key(key, effective_keys()) {
+        Some(meant) => ConfigError::Misspelt { line: 1, key: key.to_owned(), meant }.to_string(),
+        None => format!("{key}: no such setting", key = excerpt(key)),
+    }
+}
+
+/// Refuses a misspelt key in the file of a name server, which has only the security settings.
+pub fn check_name_server_keys(text: &str) -> Result<(), ConfigError> {
+    for Property { line, key, .. } in parse_properties(text)? {
+        let meant = meant_key(&key, effective_keys()).filter(|meant| SecurityConfig::keys().any(|key| key == *meant));
+        if let Some(meant) = meant.filter(|meant| *meant != key && !is_judged_as_security(&key)) {
+            return Err(ConfigError::Misspelt { line, key, meant });
         }
     }
+    Ok(())
 }
 
 impl BrokerConfig {
@@ -267,6 +310,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::config::apache_keys::OTHER_APACHE_KEYS;
 
     #[test]
     fn an_apache_broker_conf_is_understood() {
@@ -360,19 +404,23 @@ mod tests {
             ("namesrvAddr=http://me:secret@a:1", 1, "namesrvAddr=***@a:1: addresses as host:port"),
             ("b\0r\0o\0", 1, "save it as UTF-8"),
             ("storePathRootDir=C:\\users", 1, r"a backslash itself is written \\"),
+            ("storePathRootDir=C:\\data", 1, r"with \ written as \\ or /"),
             ("storePathRootDir=C:\\new", 1, r"with \ written as \\"),
         ] {
             let error = BrokerConfigFile::parse(text).unwrap_err();
             assert_eq!(error.line(), line, "{text:?}");
             assert!(error.to_string().contains(message), "{error}");
         }
-        let file = BrokerConfigFile::parse("storePathRootDir=C:\\data").unwrap();
-        assert_eq!(file.warnings, [r"storePathRootDir=C:data: a single \ counts for nothing; write \\ or /"]);
-        let file = BrokerConfigFile::parse("brokerName=a # the first").unwrap();
-        assert_eq!(
-            file.warnings,
-            ["brokerName=a # the first: all of that is the value; a comment needs a line of its own"]
-        );
+    }
+
+    #[test]
+    fn a_comment_after_a_value_is_refused_only_where_a_person_has_written_it() {
+        let error = BrokerConfigFile::parse_written("\nbrokerName=a # the first").unwrap_err();
+        assert_eq!(error.line(), 2);
+        assert!(error.to_string().ends_with("a comment needs a line of its own"), "{error}");
+        let escaped = BrokerConfigFile::parse_written(r"storePathRootDir=/disk \#2").unwrap();
+        let generated = BrokerConfigFile::parse("storePathRootDir=/disk #2").unwrap();
+        assert_eq!([escaped.config.store.root.to_str(), generated.config.store.root.to_str()], [Some("/disk #2"); 2]);
     }
 
     #[test]
@@ -432,15 +480,28 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_is_a_warning_with_the_nearest_name() {
-        let file = BrokerConfigFile::parse("listenPorts=1\n").unwrap();
-        assert_eq!(file.warnings, ["listenPorts: no such setting; did you mean listenPort?"]);
+    fn no_name_of_apache_s_is_taken_for_a_misspelling() {
+        for key in APACHE_KEYS.split(' ').chain(OTHER_APACHE_KEYS.split(' ')) {
+            let line = format!("{key}=true");
+            let outcomes = [BrokerConfigFile::parse(&line).map(drop), check_name_server_keys(&line)];
+            for error in outcomes.into_iter().filter_map(Result::err) {
+                assert!(!error.to_string().contains("no such setting"), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_misspelt_key_is_refused_with_the_nearest_name() {
+        let error = BrokerConfigFile::parse("\nlistenPorts=1\n").unwrap_err();
+        assert_eq!((error.line(), &*error.to_string()), (2, "listenPorts: no such setting; did you mean listenPort?"));
+        let error = check_name_server_keys("listenPorts=1\nallowTunnel=true").unwrap_err();
+        assert_eq!(error.to_string(), "allowTunnel: no such setting; did you mean allowTunnels?");
         assert_eq!(without_effect("diskFullRation"), "diskFullRation: no such setting; did you mean diskFullRatio?");
     }
 
     #[test]
-    fn a_line_that_an_earlier_release_ignored_is_a_warning_unless_it_guards_something() {
-        let harmless = "aclEnabled=false tlsEnable=False tlsEnable=off defaultMessageRequestMode=pull brokerIP2= inSyncReplicas=all \
+    fn an_invalid_line_is_a_warning_only_if_it_leaves_a_feature_off() {
+        let harmless = "aclEnabled=false tlsEnable=False tlsEnable=off brokerIP2= inSyncReplicas=all \
             authenticationProvider=com.shop.Ldap";
         for line in harmless.split(' ') {
             let file = BrokerConfigFile::parse(line).unwrap();
@@ -449,6 +510,7 @@ mod tests {
         for text in [
             "aclEnabled=true",
             "tlsEnable=yes",
+            "defaultMessageRequestMode=pull",
             "inSyncReplicas=all\nbrokerRole=SYNC_MASTER",
             "authenticationProvider=com.shop.Ldap\naclEnable=true",
         ] {

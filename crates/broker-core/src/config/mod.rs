@@ -6,6 +6,7 @@ mod outside_address;
 mod portable;
 pub(crate) mod replication;
 pub(crate) mod settings;
+mod spelling;
 mod value;
 
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ use rocketmq_auth::SecurityConfig;
 use rocketmq_codec::body::{MessageRequestMode, perm};
 use rocketmq_store::StoreConfig;
 
-pub use file::{BrokerConfigFile, ConfigError};
+pub use file::{BrokerConfigFile, ConfigError, check_name_server_keys};
 pub use outside_address::OutsideAddress;
 pub use replication::{BrokerRole, OwnController, ReplicationConfig};
 

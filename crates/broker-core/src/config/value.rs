@@ -122,6 +122,10 @@ impl Value for String {
             "" => Err("a value".into()),
             // For example `C:\new`, where `\n` is a line break.
             text if text.contains(char::is_control) => Err(r"a value without line ends (with \ written as \\)".into()),
+            text if text.starts_with(['"', '\'', '“']) => {
+                Err(InvalidValue::new("a value without quotes")
+                    .suggesting(Some(tidy(text)).filter(|it| !it.is_empty())))
+            }
             text => Ok(text.to_owned()),
         }
     }
