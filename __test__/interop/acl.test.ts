@@ -22,13 +22,12 @@ import { bodiesIn } from '../support/clients/stored.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { tlsFixture } from '../support/tls.js'
 import { until } from '../support/until.js'
-import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { ApacheBroker, ApacheNameServer, withAuthorization } from './helpers/apache-server.js'
 import { mqadmin, type User } from './helpers/secured-admin.js'
 import { tlsFlags } from './helpers/secured-flags.js'
 
 allowInFile(ACCESS_DENIED)
 
-const AUTH = 'org.apache.rocketmq.auth'
 const ADMIN: User = { accessKey: 'rocketmq', secretKey: 'the-admin-secret' }
 const ALICE: User = { accessKey: 'alice', secretKey: 'the-secret-of-alice' }
 const TOPIC = 'AclTopic'
@@ -50,14 +49,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
         transactionTimeOut: 5_000,
         transactionCheckInterval: 500,
         transactionOpBatchInterval: 20,
-        authenticationEnabled: true,
-        authenticationProvider: `${AUTH}.authentication.provider.DefaultAuthenticationProvider`,
-        authenticationMetadataProvider: `${AUTH}.authentication.provider.LocalAuthenticationMetadataProvider`,
-        initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
-        innerClientAuthenticationCredentials: JSON.stringify(ADMIN),
-        authorizationEnabled: true,
-        authorizationProvider: `${AUTH}.authorization.provider.DefaultAuthorizationProvider`,
-        authorizationMetadataProvider: `${AUTH}.authorization.provider.LocalAuthorizationMetadataProvider`
+        ...withAuthorization(ADMIN)
       }
     })
     const b = broker.address

@@ -9,6 +9,7 @@ import { describeAdministration, describeRareAdministration } from '../support/c
 import { describeDeclarations } from '../support/checks/declarations.js'
 import { untilDispatched } from '../support/clients/topics.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { PEER_VERSION } from './helpers/java-peer.js'
 import { JavaClient } from './helpers/java-client.js'
 
 allowInFile(NOT_FOUND)
@@ -26,9 +27,10 @@ describe('an admin client', () => {
     for (const each of [broker, nameServer]) await each?.[Symbol.asyncDispose]()
   })
 
-  describeAdministration("on Apache's name server and broker", () => ({ nameServer: nameServer.address }))
-  describeRareAdministration("at Apache's, what fewer need", () => ({ nameServer: nameServer.address }))
-  describeAdminCommands("the commands at Apache's servers", () => ({ nameServer: nameServer.address }))
+  const cluster = () => ({ nameServer: nameServer.address, version: `V${PEER_VERSION.replaceAll('.', '_')}` })
+  describeAdministration("on Apache's name server and broker", cluster)
+  describeRareAdministration("at Apache's, what fewer need", cluster)
+  describeAdminCommands("the commands at Apache's servers", cluster)
   describeDeclarations("a declaration on Apache's broker", () => nameServer.address)
 
   it('deletes declared groups without the request that would bring back one that was just deleted', async () => {

@@ -3,7 +3,7 @@
  * come once and in time, and of those that were done none comes again.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { type MessageExt, type MessageInit, Admin, TransactionProducer } from '../../ts/index.js'
@@ -23,6 +23,16 @@ type Start = (storeDirectory: string, nameServerPort: number, properties: Broker
 
 const apache: Start = (storeDirectory, nameServerPort, properties) =>
   ApacheBroker.start({ storeDirectory, nameServerPort, properties: { timerFlushIntervalMs: 1000, ...properties } })
+/** It writes its wheel to `timerwheel.<position>`. Its second start finds one, and leaves `timerwheel` empty for good. */
+const apacheWithSnapshots: Start = async (storeDirectory, nameServerPort, properties) => {
+  const withSnapshots = { ...properties, timerWheelSnapshotFlush: true, timerWheelSnapshotIntervalMs: 1_000 }
+  {
+    await using first = await apache(storeDirectory, nameServerPort, withSnapshots)
+    await until('it has written a snapshot', () => existsSync(join(storeDirectory, 'timerwheel.0')))
+    await first.stop()
+  }
+  return apache(storeDirectory, nameServerPort, withSnapshots)
+}
 const ours: Start = (storeDirectory, nameServerPort, properties) =>
   NativeServer.start({ storeDirectory, nameServerPort, properties })
 
@@ -161,6 +171,7 @@ async function assertGoesOn(nameServer: string, port: number, due: Map<string, n
 describe('a store directory with messages that wait', { concurrency: true }, () => {
   const handovers: [string, Start, Start][] = [
     ["goes on in ours when it was Apache's", apache, ours],
+    ["goes on in ours when Apache's kept its timers in snapshots", apacheWithSnapshots, ours],
     ["goes on in Apache's when it was ours", ours, apache]
   ]
   for (const [what, first, second] of handovers) {

@@ -19,8 +19,14 @@ describe('an admin client', () => {
 
   after(() => server.shutdown())
 
-  describeAdministration('on our name server and broker', () => ({ nameServer: server.nameServerAddress }))
-  describeRareAdministration('on our servers, what fewer need', () => ({ nameServer: server.nameServerAddress }))
+  describeAdministration('on our name server and broker', () => ({
+    nameServer: server.nameServerAddress,
+    version: 'V5_5_0'
+  }))
+  describeRareAdministration('on our servers, what fewer need', () => ({
+    nameServer: server.nameServerAddress,
+    version: 'V5_5_0'
+  }))
 
   it('has the life of the other clients', async () => {
     const admin = new Admin({ namesrvAddr: server.nameServerAddress })

@@ -20,7 +20,7 @@ describe('the commands of administration', () => {
 
   after(() => server.shutdown())
 
-  describeAdminCommands('at our servers', () => ({ nameServer: server.nameServerAddress }))
+  describeAdminCommands('at our servers', () => ({ nameServer: server.nameServerAddress, version: 'V5_5_0' }))
 
   it("show a message's properties apart from its fields, whatever their names", async () => {
     const env = { NAMESRV_ADDR: server.nameServerAddress }

@@ -32,6 +32,21 @@ const LOW_IDLE_CPU: BrokerProperties = {
   timerFlushIntervalMs: 60_000
 }
 
+/** The settings of a broker with ACL 2.0 and this super user. */
+export function withAuthorization(admin: { readonly accessKey: string; readonly secretKey: string }): BrokerProperties {
+  const auth = 'org.apache.rocketmq.auth'
+  return {
+    authenticationEnabled: true,
+    authenticationProvider: `${auth}.authentication.provider.DefaultAuthenticationProvider`,
+    authenticationMetadataProvider: `${auth}.authentication.provider.LocalAuthenticationMetadataProvider`,
+    initAuthenticationUser: JSON.stringify({ username: admin.accessKey, password: admin.secretKey }),
+    innerClientAuthenticationCredentials: JSON.stringify(admin),
+    authorizationEnabled: true,
+    authorizationProvider: `${auth}.authorization.provider.DefaultAuthorizationProvider`,
+    authorizationMetadataProvider: `${auth}.authorization.provider.LocalAuthorizationMetadataProvider`
+  }
+}
+
 async function startJava(home: string, flags: readonly string[], main: string, config: string): Promise<OwnedProcess> {
   // The last `-cp` wins, so `flags` can name another distribution.
   const java = [`-Duser.home=${home}`, '-cp', await peerClassPath(), ...flags, ...PEER_JVM_FLAGS]

@@ -9,7 +9,7 @@ import { repositoryRoot } from '../../support/repository.js'
 const run = promisify(execFile)
 
 /** The version of Apache RocketMQ that is the peer; pom.xml names it too. */
-export const PEER_VERSION = '5.5.0'
+export const PEER_VERSION = '5.5.1'
 
 const cache = join(repositoryRoot(), '.cache', `rocketmq-${PEER_VERSION}`)
 const interop = join(repositoryRoot(), '__test__', 'interop')

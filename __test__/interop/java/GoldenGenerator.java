@@ -102,7 +102,7 @@ public class GoldenGenerator {
     }
 
     private static void write(Path directory, String file, Part part) throws Exception {
-        out = new StringBuilder("# Made by GoldenGenerator.java from Apache RocketMQ 5.5.0; do not edit.\n");
+        out = new StringBuilder("# Made by GoldenGenerator.java from Apache RocketMQ 5.5.1; do not edit.\n");
         part.run();
         Files.writeString(directory.resolve(file), out.toString(), StandardCharsets.UTF_8);
     }

@@ -9,7 +9,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <rocketmq>5.5.0</rocketmq>
+    <rocketmq>5.5.1</rocketmq>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>

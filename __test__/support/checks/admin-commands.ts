@@ -129,7 +129,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
 
     it('cluster and config: brokers and their settings', async () => {
       const [broker] = (await json('cluster')) as { version: string; brokerName: string }[]
-      assert.equal(broker!.version, 'V5_5_0')
+      assert.equal(broker!.version, ask().version)
       assert.match(
         await run('config', 'brokername'),
         new RegExp(`^SETTING +VALUE( +FROM)?\nbrokerName +${broker!.brokerName}( +(default|start))?\n$`)

@@ -16,6 +16,8 @@ import { until } from '../until.js'
 /** A cluster of one broker. Asked for when the tests run. */
 export interface Cluster {
   readonly nameServer: string
+  /** The release that its broker reports, as in `common/MQVersion.java`. */
+  readonly version: string
 }
 
 const GROUP = 'AdminGroup'
@@ -229,7 +231,7 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
 
     it('tells of a broker: numbers, settings, counters', async () => {
       const runtime = await admin.brokers.runtime(broker)
-      assert.equal(runtime['brokerVersionDesc'], 'V5_5_0')
+      assert.equal(runtime['brokerVersionDesc'], ask().version)
       assert.equal((await admin.brokers.config(broker))['brokerName'], broker)
       const counted = await admin.brokers.stats(broker, 'TOPIC_PUT_NUMS', ORDERS)
       assert.ok(counted.minute.sum.gte(0))
