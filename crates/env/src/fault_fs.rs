@@ -204,6 +204,12 @@ impl FaultFs {
         self.world.lock().free_bytes = free;
     }
 
+    /// Whether a full disk also refuses to overwrite a sector and to punch a hole, as btrfs does. Mappings are not
+    /// affected, because a real file system of that kind gives none.
+    pub fn set_copy_on_write(&self, enabled: bool) {
+        self.world.lock().copies_on_write = enabled;
+    }
+
     /// What [`Fs::disk_space`] returns from now on (`None`, the default: an empty disk of 1 TiB). Unlike
     /// [`set_free_bytes`](FaultFs::set_free_bytes), it does not limit writes.
     pub fn set_disk_space(&self, space: Option<DiskSpace>) {

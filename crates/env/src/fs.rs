@@ -234,14 +234,15 @@ pub trait File: Send + Sync + Debug {
     }
 
     /// Reserves disk space for `len` bytes from `offset`, which must lie within the file, and changes nothing that can be
-    /// read: writes there cannot run out of space any more, and syncing them costs less. False where that is not supported.
+    /// read. Syncing writes there costs less, and they cannot run out of space, unless the file system copies on write.
+    /// False where that is not supported.
     fn allocate(&self, _offset: u64, _len: u64) -> io::Result<bool> {
         Ok(false)
     }
 
     /// Maps the whole file, at its current length, for writing. What is written must have been reserved by
     /// [`allocate`](File::allocate): where a page has no space and the disk is full, a write to it kills the process.
-    /// `None` where that is not supported.
+    /// `None` where that is not supported, or where the file system may need new space for a reserved page.
     fn map_for_writing(&self) -> io::Result<Option<WriteMap>> {
         Ok(None)
     }
@@ -274,7 +275,7 @@ pub trait File: Send + Sync + Debug {
     }
 
     /// Makes `len` bytes from `offset` read as zero. Punches a hole if the file system supports it, otherwise writes
-    /// zeros.
+    /// zeros. Either can fail on a full disk, even if the range is zero already.
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
         self.overwrite_nonzero(offset, len)
     }

@@ -217,6 +217,9 @@ impl File for fs::File {
     /// hypervisor.
     #[cfg(target_os = "linux")]
     fn map_for_writing(&self) -> io::Result<Option<WriteMap>> {
+        if !os::overwrites_in_place(self)? {
+            return Ok(None);
+        }
         let raw = memmap2::MmapOptions::new().map_raw(self)?;
         raw.advise(memmap2::Advice::Random)?;
         Ok(Some(WriteMap::new(raw)))
@@ -343,7 +346,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn what_is_written_through_a_mapping_is_in_the_file_and_what_is_reserved_reads_as_before() {
-        let directory = tempfile::tempdir().unwrap();
+        // The temporary directory may be on a file system that is not mapped for writing.
+        let directory = tempfile::tempdir_in("/dev/shm").unwrap();
         let file = OsFs.open(&directory.path().join("segment"), OpenMode::CreateNew).unwrap();
         file.write_all_at(&[7; 300_000], 0).unwrap();
         let start = WriteMap::ALIGNMENT;

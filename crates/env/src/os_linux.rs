@@ -25,6 +25,17 @@ pub(crate) fn may_have_data(file: &fs::File, offset: u64) -> io::Result<bool> {
 /// Whether reading a hole through a mapping allocates file system memory. It does on tmpfs, and kills the process if
 /// that is full.
 pub(crate) fn holes_take_space(file: &fs::File) -> io::Result<bool> {
+    is_on_one_of(file, &[libc::TMPFS_MAGIC.into()])
+}
+
+/// Whether a write to reserved space is known to need no further space. Btrfs and ZFS put each write in a new place,
+/// and overlayfs, NFS and FUSE do not show what is below them.
+pub(crate) fn overwrites_in_place(file: &fs::File) -> io::Result<bool> {
+    is_on_one_of(file, &[libc::EXT4_SUPER_MAGIC.into(), libc::XFS_SUPER_MAGIC.into(), libc::TMPFS_MAGIC.into()])
+}
+
+/// The numbers of file systems are signed with glibc, and unsigned with musl.
+fn is_on_one_of(file: &fs::File, file_systems: &[i128]) -> io::Result<bool> {
     use std::mem::MaybeUninit;
     let mut stats = MaybeUninit::<libc::statfs>::uninit();
     // SAFETY: the descriptor is open for the duration of the call, which writes to nothing but `stats`, as large as it expects.
@@ -33,8 +44,7 @@ pub(crate) fn holes_take_space(file: &fs::File) -> io::Result<bool> {
     }
     // SAFETY: the call succeeded, so it filled the structure.
     let kind = unsafe { stats.assume_init() }.f_type;
-    // Signed with glibc, unsigned with musl.
-    Ok(i128::from(kind) == i128::from(libc::TMPFS_MAGIC))
+    Ok(file_systems.contains(&kind.into()))
 }
 
 /// A file system that cannot read without waiting fails with another error.

@@ -18,7 +18,8 @@
 //!
 //! On a full disk, writing to a mapped page with no disk space behind it kills the process. The writer therefore uses
 //! the mapping only within prepared space, and a full disk surfaces as the error of a system call. (`FaultFs` panics
-//! on a mapped write to unreserved space.)
+//! on a mapped write to unreserved space.) A file system that copies on write keeps no reservation, so it gives no
+//! mapping.
 
 use std::io;
 use std::ops::Range;

@@ -1,6 +1,5 @@
 //! The one writer of a log.
 
-use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -100,17 +99,25 @@ impl Appender {
         self.publish();
     }
 
-    /// Rolls back everything appended since the last [`publish`](Appender::publish), restoring zeros.
+    /// Rolls back everything appended since the last [`publish`](Appender::publish), restoring zeros. After a failure,
+    /// nothing may be appended until a further call has succeeded.
     pub fn discard(&mut self) -> Result<(), LogError> {
         self.current = None;
         self.at = self.log.end();
-        self.log.files().zero(self.at, mem::replace(&mut self.touched, self.at))
+        self.log.files().zero(self.at, self.touched)?;
+        self.touched = self.at;
+        Ok(())
+    }
+
+    /// Whether the files may have bytes that were neither published nor discarded.
+    pub fn has_unpublished(&self) -> bool {
+        self.touched > self.log.end()
     }
 
     /// Releases the current file's reserved space past the end of the log, for other writers on a full disk.
     pub fn release_reserved_space(&mut self) -> Result<(), LogError> {
-        self.touched = self.touched.max(self.at.next_multiple_of(self.log.files().segment_bytes()));
-        self.discard()
+        self.discard()?;
+        self.log.files().zero(self.at, self.at.next_multiple_of(self.log.files().segment_bytes()))
     }
 
     /// Truncates the log at `end`, see [`Segments::truncate`].

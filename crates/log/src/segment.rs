@@ -17,6 +17,9 @@ const BLOCK_BYTES: usize = 4096;
 /// Bytes written back at a time.
 const WRITE_BACK_BYTES: u64 = 8 * 1024 * 1024;
 
+/// Bytes read at a time to find what has to be overwritten with zeros.
+const ERASED_BYTES: u64 = 1024 * 1024;
+
 /// One file of a log, open for reading and writing.
 #[derive(Debug)]
 pub struct Segment {
@@ -170,7 +173,22 @@ impl Segment {
 
     /// Makes `len` bytes at `offset` of this file zero again.
     pub(crate) fn zero(&self, offset: u64, len: u64) -> Result<(), LogError> {
-        self.windows.zero(&*self.file, offset, len).map_err(io_failed("zero", &self.path, offset))
+        match self.windows.zero(&*self.file, offset, len).map_err(io_failed("zero", &self.path, offset)) {
+            // A hole needs space on btrfs and XFS. A write that a full disk has refused has often left nothing to erase.
+            Err(error) if error.is_storage_full() => self.overwrite_nonzero(offset, offset + len),
+            outcome => outcome,
+        }
+    }
+
+    /// As [`File::overwrite_nonzero`], but the hole at the end of the file is not read.
+    fn overwrite_nonzero(&self, from: u64, to: u64) -> Result<(), LogError> {
+        let mut at = from;
+        while at < to && self.may_have_data(at)? {
+            let len = ERASED_BYTES.min(to - at);
+            self.file.overwrite_nonzero(at, len).map_err(io_failed("zero", &self.path, at))?;
+            at += len;
+        }
+        Ok(())
     }
 
     /// Whether everything from `offset` to `len` is known to be zero without reading it all.

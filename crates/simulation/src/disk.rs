@@ -89,6 +89,7 @@ impl Disk {
         *self.behavior.lock() = Behavior::default();
         self.files.heal();
         self.files.set_free_bytes(None);
+        self.files.set_copy_on_write(false);
     }
 
     /// The files at or below a path of the store.

@@ -400,7 +400,12 @@ fn fail_disk(faults: &mut Faults<'_>, host: Host) {
 }
 
 fn fill_disk(faults: &mut Faults<'_>, host: Host) {
-    faults.cluster.node(host).disk.files.set_free_bytes(Some(number(0..4_096)));
+    let free_bytes = number(0..4_096);
+    let copies_on_write = free_bytes % 2 == 1;
+    trace!("{free_bytes} bytes are free; copy on write: {copies_on_write}");
+    let files = &faults.cluster.node(host).disk.files;
+    files.set_copy_on_write(copies_on_write);
+    files.set_free_bytes(Some(free_bytes));
 }
 
 fn damage_file(faults: &mut Faults<'_>, host: Host) {

@@ -165,11 +165,15 @@ impl StoreCheckpoint {
 
     /// Writes the file again, which notifies the [readers](crate::StoreReader) that watch it.
     pub(crate) fn touch(&self) {
-        let state = self.state.lock();
-        let write = |file: Arc<dyn File>| file.write_all_at(&*state.page, 0).map_err(io_at("write", &self.path));
-        if let Err(error) = self.file().and_then(write) {
+        if let Err(error) = self.write_again() {
             tracing::debug!(cause = %error, "readers notice a change only with the next flush");
         }
+    }
+
+    /// Overwrites the file with its own content.
+    pub(crate) fn write_again(&self) -> Result<(), StoreError> {
+        let state = self.state.lock();
+        self.file()?.write_all_at(&*state.page, 0).map_err(io_at("write", &self.path))
     }
 
     /// Makes the file durable if it changed.

@@ -87,6 +87,19 @@ impl CommitLog {
         self.append.lock().log.release_reserved_space()
     }
 
+    /// Completes a rollback that a full disk has refused.
+    pub(crate) fn finish_rollback(&self) -> Result<(), LogError> {
+        self.roll_back(&mut self.append.lock().log)
+    }
+
+    /// The same without waiting for an append, which begins with that rollback anyway.
+    pub(crate) fn try_finish_rollback(&self) {
+        if let Some(mut state) = self.append.try_lock() {
+            // The next append reports the failure.
+            let _ = self.roll_back(&mut state.log);
+        }
+    }
+
     /// Runs `work` with the end of the log, and of its queues, while nothing is appended.
     pub(crate) fn exclusively<R>(&self, work: impl FnOnce(i64, &mut NextOffsets) -> R) -> R {
         let mut state = self.append.lock();
@@ -115,6 +128,7 @@ impl CommitLog {
                 return Err(StoreError::UnexpectedOffset { expected, actual });
             }
         }
+        self.roll_back(&mut state.log)?;
         let start = self.log.end();
         // The search by time and recovery need timestamps that never decrease, whatever the wall clock does.
         let last_ms = self.last_store_timestamp();
@@ -124,7 +138,8 @@ impl CommitLog {
         if let Err(error) = write(&mut state.log, batch, &state.rolls) {
             // The offsets are returned before the lock is released, so the next append leaves no gap in a queue.
             roll_back_offsets(batch, &mut state.offsets);
-            self.discard(&mut state.log);
+            // The caller gets the first failure, and the next append meets the rollback's.
+            let _ = self.roll_back(&mut state.log);
             return Err(error.into());
         }
         // Readers see nothing of the batch before this, so none can have read a record that was then discarded.
@@ -161,8 +176,9 @@ impl CommitLog {
         let mut state = self.append.lock();
         let _critical = self.health.domain.critical_section();
         self.check_writable(uses_disk_reserve)?;
+        self.roll_back(&mut state.log)?;
         if let Err(error) = state.log.append(bytes) {
-            self.discard(&mut state.log);
+            let _ = self.roll_back(&mut state.log);
             return Err(error.into());
         }
         if ends_file {
@@ -199,11 +215,17 @@ impl CommitLog {
         dispatcher.finish(claim, arrivals.iter());
     }
 
-    /// Bytes from a failed append must not reappear as valid records after the next, shorter append.
-    fn discard(&self, log: &mut Appender) {
-        if let Err(error) = log.discard() {
-            self.health.end(End::Poisoned(with_causes(&error)));
+    /// Erases the bytes of a failed append, which must not reappear as valid records after the next, shorter append. A
+    /// full disk that copies on write refuses that too, so the rollback is repeated until there is space.
+    fn roll_back(&self, log: &mut Appender) -> Result<(), LogError> {
+        if !log.has_unpublished() {
+            return Ok(());
         }
+        log.discard().inspect_err(|error| {
+            if !error.is_storage_full() {
+                self.health.end(End::Poisoned(with_causes(error)));
+            }
+        })
     }
 
     /// See [`Appender::cut`].

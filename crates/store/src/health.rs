@@ -17,7 +17,7 @@ pub(crate) enum End {
     Closed,
     /// The store is read-only.
     ReadOnly,
-    /// A flush failed, or a failed put could not be rolled back.
+    /// A flush failed, or a failed put could not be rolled back although the disk had space.
     Poisoned(String),
 }
 

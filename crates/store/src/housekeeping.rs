@@ -22,6 +22,7 @@ impl Background {
             self.history.cold.begin_round(began, self.commit_log.log.end());
             self.index.release_pages();
             self.dispatcher.catch_up();
+            self.commit_log.try_finish_rollback();
             // The queues record write failures, which block puts until a retry here succeeds.
             let written = self.settle().and_then(|()| self.retry_if_disk_full(|| self.queues.write_tails_if_due()));
             let now = self.clock.uptime();

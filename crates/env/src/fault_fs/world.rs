@@ -39,6 +39,7 @@ pub(super) struct World {
     pub(super) whole_sectors: bool,
     pub(super) has_drive_cache: bool,
     pub(super) free_bytes: Option<u64>,
+    pub(super) copies_on_write: bool,
     pub(super) disk_space: Option<DiskSpace>,
     pub(super) measured_dirs: Vec<PathBuf>,
     pub(super) clock: Option<Arc<dyn Clock>>,
@@ -132,6 +133,7 @@ impl Default for World {
             whole_sectors: false,
             has_drive_cache: false,
             free_bytes: None,
+            copies_on_write: false,
             disk_space: None,
             measured_dirs: Vec::new(),
             clock: None,
@@ -417,10 +419,17 @@ impl World {
     pub(super) fn write_at(&mut self, handle: &Handle, bytes: &[u8], offset: u64) -> io::Result<usize> {
         self.inode(handle)?;
         let call = self.enter(Operation::Write, &handle.path, true)?;
+        self.check_space_for_copy()?;
         let wanted = self.transfer_len(bytes.len(), call.short);
         let fitting = self.take_space(handle.inode, offset as usize, wanted)?;
         self.store(handle.inode, &bytes[..fitting], offset as usize);
         call.done(fitting)
+    }
+
+    /// A copy takes a free sector, and then frees the old one.
+    fn check_space_for_copy(&self) -> io::Result<()> {
+        let is_full = self.free_bytes.is_some_and(|free| free < SECTOR as u64);
+        if self.copies_on_write && is_full { Err(io::Error::from_raw_os_error(ENOSPC)) } else { Ok(()) }
     }
 
     fn store(&mut self, inode: u64, bytes: &[u8], offset: usize) {
@@ -540,6 +549,7 @@ impl World {
     pub(super) fn zero_range(&mut self, handle: &Handle, offset: u64, len: u64) -> io::Result<()> {
         self.inode(handle)?;
         let call = self.enter(Operation::ZeroRange, &handle.path, true)?;
+        self.check_space_for_copy()?;
         let now_ms = self.now_ms();
         let inode = self.inode(handle)?;
         let end = ((offset + len) as usize).min(inode.live.len());

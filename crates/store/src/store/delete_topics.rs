@@ -88,7 +88,12 @@ impl MessageStore {
         });
         // The deletion is recorded before a file is removed. In the other order, recovery after a crash in between
         // would rebuild the queues from the log, or leave the topic with only some of them.
-        if let Err(error) = self.deleted_topics.add(&topics, end, &self.history.obsolete_deletions()) {
+        let record = || {
+            // The records of a failed put lie beyond that end, so a recovery would bring the topic back with them.
+            self.commit_log.finish_rollback()?;
+            self.deleted_topics.add(&topics, end, &self.history.obsolete_deletions())
+        };
+        if let Err(error) = record() {
             self.commit_log.exclusively(|_, offsets| {
                 for slot in &closed {
                     offsets.set_closed(*slot, false);

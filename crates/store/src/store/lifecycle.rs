@@ -307,6 +307,7 @@ impl MessageStore {
     fn finish(&self) -> Result<(), StoreError> {
         // First, because it frees space.
         let spare_removed = self.ahead.log.remove_next_file();
+        self.commit_log.finish_rollback()?;
         self.background.sync_queues()?;
         if !self.background.keeps_files.load(Ordering::Acquire) {
             self.background.index.close()?;

@@ -15,7 +15,8 @@ impl MessageStore {
     ///
     /// # Errors
     /// [`StoreError::BadCopy`] for a position before the start of the log. After a failure of the disk the store takes no more
-    /// writes, and the next start recovers a log that ends somewhere between `position` and its old end.
+    /// writes, and the next start recovers a log that ends somewhere between `position` and its old end. A disk that
+    /// refuses the first write, as a full btrfs does, leaves the store as it was.
     pub fn truncate(&self, position: i64) -> Result<(), StoreError> {
         self.queues.health.ensure_running()?;
         if position >= self.max_physical_offset() {
@@ -56,6 +57,9 @@ impl MessageStore {
         let _no_deletion = self.deleting.lock();
         let health = &self.queues.health;
         health.ensure_running()?;
+        // A full disk that copies on write would refuse a step halfway, and only a restart repairs that. So it has to
+        // refuse this write instead, after which the call can be repeated.
+        self.background.checkpoint.write_again()?;
         let mut no_housekeeping = self.background.written_to.lock();
         self.dispatcher.drain();
         self.flush().map_err(|error| StoreError::Poisoned { reason: error.to_string() })?;

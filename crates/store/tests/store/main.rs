@@ -8,6 +8,7 @@ mod archive;
 mod call_failures;
 #[cfg(target_os = "linux")]
 mod cold;
+mod copy_on_write;
 mod damage;
 mod damaged_start;
 mod ext;
