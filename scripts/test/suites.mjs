@@ -35,7 +35,7 @@ const SLOW_FILES = [
   ...integration('grpc', ['grpc-limits']),
   ...integration('network', ['link-sends-matrix']),
   ...integration('producer', ['restarts']),
-  ...integration('store', ['kill-9', 'kill-9-waiting']),
+  ...integration('store', ['full-disks', 'kill-9', 'kill-9-waiting']),
   // They wait for slow links, and for locks and invisible times to run out.
   ...integration('network', ['receiving-long']),
   // They start a process for each program of the manual, or use features that have tests of their own.

@@ -18,6 +18,8 @@ export interface NativeServerOptions {
   readonly replaces?: NativeServer
   /** The command line of another checkout. */
   readonly main?: string | undefined
+  /** A command that replaces itself with the server, such as `nsenter`. */
+  readonly wrapper?: readonly string[]
 }
 
 /** Our name server and broker in one process, or our broker alone with somebody else's name server. */
@@ -72,7 +74,8 @@ export class NativeServer implements ServerProcess {
     if (options.properties) {
       commandArguments.push('-c', writeProperties(join(home.path, 'broker.conf'), options.properties))
     }
-    const server = new OwnedProcess(process.execPath, commandArguments)
+    const [command, ...words] = [...(options.wrapper ?? []), process.execPath, ...commandArguments]
+    const server = new OwnedProcess(command!, words)
     return new NativeServer(port, nameServerPort, server, storeDirectory, home)
   }
 
