@@ -2,20 +2,19 @@ import { Logger } from '@nestjs/common'
 import type { Deserializer, MsPattern, ReadPacket, Serializer, WritePacket } from '@nestjs/microservices'
 import { ClientProxy } from '@nestjs/microservices'
 import { Observable, defer, lastValueFrom } from 'rxjs'
-import { InvalidArgumentError, TimeoutError, toError } from '../errors.js'
+import { TimeoutError, toError } from '../errors.js'
 import type { Message, MessageExt, MessageInit, Producer, ProducerOptions } from '../index.js'
-import { toJson } from '../message/json.js'
 import { definedMessage } from '../message/typed-topic.js'
 import { bool, readOptions, timeMs } from '../options.js'
 import { interimReplies } from '../producer/request/request.js'
 import { isMap } from '../realm.js'
 import { pauseInBackground } from '../timers.js'
 import { TransportProducer } from './brokers.js'
-import { PACKET_OPTIONS } from './options.js'
-import { type AnyPattern, type PatternData, type TypedPattern, typedPattern } from './pattern.js'
-import { RocketMQRecord } from './record.js'
+import { PACKET_OPTIONS, checkOwnNames } from './options.js'
+import { type AnyPattern, type PatternData, type TypedPattern, checkedPattern, typedPattern } from './pattern.js'
+import { RocketMQRecord, checkRecordOptions } from './record.js'
 import { type RocketMQEvents, type RocketMQStatus, StatusWatch, withErrorLog } from './status.js'
-import { ACCEPTS_STREAM, CONFIRMS_WAIT, MORE_REPLIES, addressOf, fromBody, toBody } from './wire.js'
+import { ACCEPTS_STREAM, CONFIRMS_WAIT, MORE_REPLIES, addressOf, fromBody, toBody, toJsonBody } from './wire.js'
 
 /** The options of a `Producer`, and those below. */
 export interface RocketMQClientOptions extends Omit<ProducerOptions, 'serializer'> {
@@ -33,7 +32,6 @@ export interface RocketMQClientOptions extends Omit<ProducerOptions, 'serializer
 }
 
 const OWN_OPTIONS = { ...PACKET_OPTIONS, requestTimeoutMs: timeMs(30_000, 1), checkBrokerOnConnect: bool(false) }
-const SET_BY_THE_CALL = ['topic', 'tags', 'body']
 const REQUEST_PROPERTIES = { [ACCEPTS_STREAM]: 'true', [CONFIRMS_WAIT]: 'true' }
 /** How often a client that follows no broker checks whether one responds. */
 const POLL_MS = 3_000
@@ -78,6 +76,7 @@ export class RocketMQClient extends ClientProxy {
    */
   constructor(options: RocketMQClientOptions) {
     super()
+    checkOwnNames('RocketMQClient', Object.keys(OWN_OPTIONS), options)
     const all = withErrorLog({ ...options }, this.#log)
     const { requestTimeoutMs, checkBrokerOnConnect, serializer, deserializer, ...others } = all
     const given = { requestTimeoutMs, checkBrokerOnConnect, serializer, deserializer }
@@ -177,7 +176,7 @@ export class RocketMQClient extends ClientProxy {
   }
 
   protected override normalizePattern(pattern: MsPattern): string {
-    return typedPattern(pattern)?.toString() ?? super.normalizePattern(pattern)
+    return typedPattern(pattern)?.toString() ?? super.normalizePattern(checkedPattern(pattern))
   }
 
   protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
@@ -231,13 +230,7 @@ export class RocketMQClient extends ClientProxy {
     ownProperties?: Record<string, string>
   ): Promise<{ message: Message | MessageInit; timeoutMs: number | undefined }> {
     const { data, options } = packet.data instanceof RocketMQRecord ? packet.data : new RocketMQRecord(packet.data)
-    const taken = SET_BY_THE_CALL.find(name => name in options)
-    if (taken !== undefined) {
-      throw new InvalidArgumentError(
-        `a record has no option ${taken}: the pattern gives the topic and the tag, as in 'order.created', and the ` +
-          'data is the body'
-      )
-    }
+    checkRecordOptions(options)
     const { timeoutMs, properties, ...fields } = options
     const given = isMap(properties) ? Object.fromEntries(properties) : properties
     const init = { ...fields, properties: { ...packet.metadata, ...given, ...ownProperties } }
@@ -249,7 +242,7 @@ export class RocketMQClient extends ClientProxy {
       return { message, timeoutMs }
     }
     const address = addressOf(this.normalizePattern(packet.pattern))
-    const body = this.#serializer ? toBody(await this.#serializer.serialize({ ...packet, data })) : toJson(data)
+    const body = this.#serializer ? toBody(await this.#serializer.serialize({ ...packet, data })) : toJsonBody(data)
     return { message: { ...init, ...address, body }, timeoutMs }
   }
 

@@ -1,10 +1,11 @@
 /** Checks of the options that mean something else in NestJS than in the clients of this package. */
 import type { Deserializer, Serializer } from '@nestjs/microservices'
-import { ConfigError, quoted } from '../errors.js'
+import { ConfigError, excerpt, quoted } from '../errors.js'
 import { jsonSerializer } from '../index.js'
 import { isStandardSchema } from '../message/schema.js'
 import { isDefinition } from '../message/typed-topic.js'
-import { type Option, custom } from '../options.js'
+import { type Option, custom, editDistance } from '../options.js'
+import { isRecord } from '../realm.js'
 
 /** NestJS's options `serializer` and `deserializer`, which convert packets and not bodies. */
 export const PACKET_OPTIONS = {
@@ -49,4 +50,22 @@ export function refuseReplaced(options: object): void {
     if (Reflect.get(options, name) === undefined) continue
     throw new ConfigError(`RocketMQServer has no option ${name}, so leave it out: ${instead}`)
   }
+}
+
+/**
+ * Checks options before they are split. The client that gets the rest knows none of the transport's own names, so it
+ * could not suggest them.
+ *
+ * @throws ConfigError if they are no object, or one of them misspells one of `names`
+ */
+export function checkOwnNames(what: string, names: readonly string[], given: object): void {
+  if (!isRecord(given)) throw new ConfigError(`the options of ${what} must be an object, not ${quoted(given)}`)
+  for (const key of Object.keys(given)) {
+    const meant = names.includes(key) ? undefined : names.find(name => isMisspelling(key, name))
+    if (meant !== undefined) throw new ConfigError(`${what} has no option ${excerpt(key)}; did you mean ${meant}?`)
+  }
+}
+
+function isMisspelling(word: string, name: string): boolean {
+  return Math.abs(word.length - name.length) <= 2 && editDistance(word.toLowerCase(), name.toLowerCase()) <= 2
 }

@@ -2,6 +2,7 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { AnyTopic, TagOf, TopicDefinition, TopicMessageInit } from '../message/typed-topic.js'
 import { isDefinition, unknownTag } from '../message/typed-topic.js'
+import { isRecord } from '../realm.js'
 import type { RocketMQRecord } from './record.js'
 
 /** One tag of a typed topic; see {@link patternOf}. */
@@ -73,4 +74,12 @@ export type PatternData<Pattern, Other> = [TypedPattern] extends [Pattern]
 export function typedPattern(pattern: unknown): TopicPattern<TopicDefinition> | undefined {
   if (pattern instanceof TopicPattern) return pattern
   return isDefinition(pattern) ? new TopicPattern(pattern as TopicDefinition, undefined) : undefined
+}
+
+/** @throws InvalidArgumentError for an object such as a RegExp or a Set, which NestJS would take for the pattern `{}` */
+export function checkedPattern<Pattern>(pattern: Pattern): Pattern {
+  if (typeof pattern !== 'object' || pattern === null || isRecord(pattern) || Array.isArray(pattern)) return pattern
+  throw new InvalidArgumentError(
+    `a pattern must be a string such as 'order.created', a number, an object with fields or a typed topic, not ${quoted(pattern)}`
+  )
 }

@@ -19,14 +19,14 @@ import { int, oneOf, readOptions } from '../options.js'
 import { timers } from '../timers.js'
 import { TransportProducer } from './brokers.js'
 import { type ConsumeContext, RocketMQContext } from './context.js'
-import { PACKET_OPTIONS, type ReplacedOption, refuseReplaced } from './options.js'
+import { PACKET_OPTIONS, type ReplacedOption, checkOwnNames, refuseReplaced } from './options.js'
 import { isCalledByBundle, originalError, watchDefaultFilter } from './original-error.js'
-import { typedPattern } from './pattern.js'
+import { checkedPattern, typedPattern } from './pattern.js'
 import { limitedTo, replyWithEach, replyWithLast } from './replies.js'
 import { Requesters, timeoutOf } from './requesters.js'
 import { type Route, type TopicRoutes, routesByTopic } from './routes.js'
 import { type RocketMQEvents, type RocketMQStatus, StatusWatch, withErrorLog } from './status.js'
-import { ACCEPTS_STREAM, MORE_REPLIES, fromBody, toBody } from './wire.js'
+import { ACCEPTS_STREAM, MORE_REPLIES, fromBody, toBody, toErrorBody } from './wire.js'
 
 /** Binds a handler to this transport if there are several: `@EventPattern('Orders', ROCKETMQ_TRANSPORT)`. */
 export const ROCKETMQ_TRANSPORT: symbol = Symbol.for('rocketmq-native')
@@ -112,6 +112,7 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
    */
   constructor(options: RocketMQServerOptions) {
     super()
+    checkOwnNames('RocketMQServer', [...Object.keys(OWN_OPTIONS), 'orderly'], options)
     const { orderly, whenUnhandled, maxConcurrentRequests, serializer, deserializer, ...others } = withErrorLog(
       { ...options },
       this.logger
@@ -189,7 +190,7 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     if (isFirst && isCalledByBundle(RocketMQServer.prototype.addHandler)) this.logger.warn(BUNDLED)
     const typed = typedPattern(pattern)
     if (typed !== undefined) this.#definitions.set(typed.toString(), typed.topic)
-    super.addHandler(typed?.toString() ?? pattern, handler, isEventHandler, extras)
+    super.addHandler(typed?.toString() ?? checkedPattern(pattern), handler, isEventHandler, extras)
   }
 
   async #start(): Promise<void> {
@@ -301,7 +302,9 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
 
   async #reply(request: MessageExt, packet: WritePacket): Promise<void> {
     const id = request.getProperty(MessageConst.CORRELATION_ID) ?? ''
-    const reply = createReplyMessage(request, toBody(await this.serializer.serialize({ ...packet, id })))
+    const serialized: unknown = await this.serializer.serialize({ ...packet, id })
+    const body = packet.err === undefined ? toBody(serialized) : toErrorBody(serialized)
+    const reply = createReplyMessage(request, body)
     if (!packet.isDisposed) reply.putUserProperty(MORE_REPLIES, 'true')
     await this.#replier.send(reply)
   }

@@ -35,6 +35,9 @@ export class StatusWatch {
     if (listeners === undefined) {
       throw new InvalidArgumentError(`there is no event ${quoted(event)}: use connect, disconnect or error`)
     }
+    if (typeof listener !== 'function') {
+      throw new InvalidArgumentError(`the listener of ${event} must be a function, not ${quoted(listener)}`)
+    }
     listeners.push(listener)
   }
 

@@ -1,6 +1,7 @@
 /** How the patterns and packets of NestJS look as messages. Clients in other languages rely on these rules. */
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../index.js'
+import { isOnlyAbsent, jsonLosses, lossError } from '../message/json-losses.js'
 import { toJson } from '../message/json.js'
 import { MessageConst, userProperties } from '../message/properties.js'
 import { isUint8Array } from '../realm.js'
@@ -70,8 +71,25 @@ function percentEncoded(character: string): string {
   return Buffer.from(character).toString('hex').toUpperCase().replace(/../g, '%$&')
 }
 
-/** The body for what a `serializer` returns: bytes as they are, and anything else as JSON. */
+/**
+ * Unlike `jsonSerializer()`, it takes a `Buffer`, as NestJS's own transports do.
+ *
+ * @throws InvalidArgumentError if JSON would lose a part of the data, such as a Map or a promise
+ */
+export function toJsonBody(data: unknown): string {
+  const text = toJson(data)
+  const loss = jsonLosses(data, text)?.find(each => !isOnlyAbsent(each, null))
+  if (loss !== undefined) throw lossError(loss)
+  return text
+}
+
+/** The body for what a `serializer` returns: bytes as they are, and anything else as {@link toJsonBody} writes it. */
 export function toBody(serialized: unknown): string | Uint8Array {
+  return isUint8Array(serialized) ? serialized : toJsonBody(serialized)
+}
+
+/** The same for the reply to a failed request, which is sent even if JSON loses a part of it, such as an `Error`. */
+export function toErrorBody(serialized: unknown): string | Uint8Array {
   return isUint8Array(serialized) ? serialized : toJson(serialized)
 }
 
