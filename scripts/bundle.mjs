@@ -54,6 +54,7 @@ const DEFERRED_BUILT_INS = new Set([
   'node:https',
   'node:net',
   'node:tls',
+  'node:url',
   'node:worker_threads'
 ])
 

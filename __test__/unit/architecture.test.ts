@@ -36,6 +36,7 @@ const EVERYWHERE = new Set([
   'event-loop',
   'own-context',
   'realm',
+  'paths',
   'format',
   'rename',
   'durable-files'

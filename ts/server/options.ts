@@ -4,6 +4,8 @@ import { MAX_REPLICA_GROUPS } from '../data-directory/groups.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, bool, custom, int, optionalFunction, optionalInt } from '../options.js'
+import { pathOf } from '../paths.js'
+import { isMap, isRecord } from '../realm.js'
 import { peers } from './peers.js'
 import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
@@ -27,12 +29,37 @@ const clock = custom<VirtualClock | undefined, VirtualClock>(undefined, (key, gi
 })
 
 /** Validates the path of a data directory. */
-function directory(key: string, given: string): string {
+function directory(key: string, given: string | URL): string {
+  const path = pathOf(key, given)
   // A broker's directory passes through a broker.conf, whose values are trimmed.
-  if (typeof given !== 'string' || given === '' || given !== given.trim() || given.includes('\n')) {
+  if (typeof path !== 'string' || path === '' || path !== path.trim() || path.includes('\n')) {
     throw new ConfigError(`option ${key} must be a directory, without surrounding whitespace, not ${quoted(given)}`)
   }
-  return given
+  return path
+}
+
+/** A single word without a value, which may begin with a drive of Windows. As a broker.conf it would set nothing. */
+const FILE_NAME = /^(?:[a-z]:)?[^\s=:#!]+$/i
+
+function confText(key: string, given: string): string {
+  if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string, not ${quoted(given)}`)
+  if (!FILE_NAME.test(given)) return given
+  throw new ConfigError(
+    `option ${key} takes the contents of a broker.conf, not its path: use readFileSync(path, 'utf8')`
+  )
+}
+
+type Config = Readonly<Record<string, ConfigValue | undefined>>
+
+function settings(key: string, given: Config): Config {
+  const named = isMap(given) ? Object.fromEntries(given) : given
+  if (!isRecord(named)) throw new ConfigError(`option ${key} must be an object with settings of a broker.conf`)
+  for (const [name, value] of Object.entries(named)) {
+    if (value !== undefined && !['string', 'number', 'bigint', 'boolean'].includes(typeof value)) {
+      throw new ConfigError(`option ${key} must have strings, numbers and booleans, not ${quoted(value)} for ${name}`)
+    }
+  }
+  return named
 }
 
 /** Options of a broker without a name server. */
@@ -44,21 +71,10 @@ export const BROKER_OPTIONS = {
    * options.
    * @default {}
    */
-  config: custom<Readonly<Record<string, ConfigValue | undefined>>>({}, (key, given) => {
-    if (typeof given !== 'object' || given === null || Array.isArray(given)) {
-      throw new ConfigError(`option ${key} must be an object with settings of a broker.conf`)
-    }
-    for (const [name, value] of Object.entries(given)) {
-      if (value !== undefined && !['string', 'number', 'boolean'].includes(typeof value)) {
-        throw new ConfigError(`option ${key} must have strings, numbers and booleans, not ${typeof value} for ${name}`)
-      }
-    }
-    return given
-  }),
+  config: custom<Readonly<Record<string, ConfigValue | undefined>>>({}, settings),
   /** The contents of a broker.conf. @default none */
   configText: custom('', (key, given) => {
-    if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string, not ${quoted(given)}`)
-    checkConf(given, `option ${key}`)
+    checkConf(confText(key, given), `option ${key}`)
     return given
   }),
   /** The gRPC port, for Apache's 5.x SDKs; 0 picks a free port. @default none: gRPC is off */
@@ -97,7 +113,7 @@ export const NAME_SERVER_OPTIONS = {
    * them.
    * @default none: they are kept in memory
    */
-  dataDir: custom<string | undefined, string>(undefined, directory),
+  dataDir: custom<string | undefined, string | URL>(undefined, directory),
   /** The IP address to listen on. Beyond loopback it needs `credentials`. @default '127.0.0.1' */
   host: custom('127.0.0.1', ipAddress),
   /** The port to listen on; 0 picks a free port. @default 9876 */
@@ -127,10 +143,7 @@ export const NAME_SERVER_OPTIONS = {
    */
   allowTunnels: bool(false),
   /** Security settings in broker.conf syntax. The other options take precedence. @default none */
-  configText: custom('', (key, given) => {
-    if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string`)
-    return given
-  }),
+  configText: custom('', confText),
   /** Receives a log line for rejected connections and requests, and for administrative changes. @default none */
   onEvent: optionalFunction<(line: string) => void>()
 }

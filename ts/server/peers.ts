@@ -14,6 +14,9 @@ export const peers = custom<readonly string[]>([], (key, given) => {
     throw new ConfigError(`option ${key} must be a list of host or host:port, not ${quoted(given)}`)
   }
   if (given.length === 0) return []
+  if (given.some(each => /[,;]/.test(each))) {
+    throw new ConfigError(`option ${key} needs an entry of its own for each node, as in ['a', 'b', 'c']`)
+  }
   const addresses = parseNameServerList(`option ${key}`, given.map(withDefaultPort))
   if (new Set(addresses).size < addresses.length) throw new ConfigError(`option ${key} names a node twice`)
   if (addresses.map(parsePeer).some(({ port }) => port < 1 || port > 65_535))

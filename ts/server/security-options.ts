@@ -1,5 +1,7 @@
 import { ConfigError } from '../errors.js'
-import { type Option, type OptionsInput, type OptionsOf, custom, oneOf, readOptions } from '../options.js'
+import { type Option, type OptionsInput, type OptionsOf, custom, editDistance, oneOf, readOptions } from '../options.js'
+import { pathOf } from '../paths.js'
+import { isRecord } from '../realm.js'
 
 /** A user name and its password. */
 export interface ServerCredentials {
@@ -24,7 +26,8 @@ function singleLine(expected: string): Option<string | undefined, string> {
   })
 }
 
-const file = singleLine('the path of a file, not its content')
+const path = singleLine('the path of a file, not its content')
+const file = custom<string | undefined, string | URL>(undefined, (key, given) => path.parse(key, pathOf(key, given)))
 
 function optionalOneOf<const W extends string>(...words: [W, ...W[]]): Option<W | undefined, W> {
   return { ...oneOf(words, words[0]), default: undefined }
@@ -40,6 +43,11 @@ function pair(key: string, given: ServerCredentials): ServerCredentials {
 export const credentials = custom<string | undefined, NodeCredentials>(undefined, (key, given) => {
   const first = pair(key, given)
   const { alsoAccept } = given
+  // Other fields may be the caller's own. Without this one, a rotation would lock the other servers out.
+  const misspelt = Object.keys(given).find(name => editDistance(name.toLowerCase(), 'alsoaccept') <= 2)
+  if (alsoAccept === undefined && misspelt !== undefined && misspelt !== 'alsoAccept') {
+    throw new ConfigError(`option ${key} has no field ${misspelt}; did you mean alsoAccept?`)
+  }
   return JSON.stringify(
     alsoAccept === undefined ? first : { ...first, alsoAccept: pair(`${key}.alsoAccept`, alsoAccept) }
   )
@@ -97,7 +105,7 @@ function asSettings<Table extends object>(
   convert: (options: OptionsOf<Table>) => Settings
 ): Option<Settings, OptionsInput<Table>> {
   return custom({}, (key, given) => {
-    if (typeof given !== 'object' || given === null) {
+    if (!isRecord(given)) {
       throw new ConfigError(`option ${key} must be an object with any of ${Object.keys(table).join(', ')}`)
     }
     return convert(readOptions(key, table, given))

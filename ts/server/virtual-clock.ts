@@ -50,5 +50,7 @@ export class VirtualClock {
 function parse(text: string): number {
   if (typeof text !== 'string' || !DURATION.test(text)) return NaN
   const parts = text.matchAll(/([\d.]+)(ms|[smhd])/g)
-  return [...parts].reduce((sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!, 0)
+  const ms = [...parts].reduce((sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!, 0)
+  // In floating point, 1.1 h is a little more than 3,960,000 ms.
+  return Number(ms.toFixed(3))
 }

@@ -45,6 +45,13 @@ export interface CheckedRange {
 export function readRange(call: string, range: Range): CheckedRange {
   checkObject('range', range)
   const checked = readOptions(call, RANGE, range)
+  for (const name of ['from', 'to'] as const) {
+    // Kafka takes such a number for one end of the queue, and `slice()` counts it from the end.
+    const place = checked[name]
+    if (typeof place === 'object' && place.isNegative()) {
+      refuse(name, 'an offset from 0, such as one that maxOffset() gives', place.toNumber())
+    }
+  }
   if (checked.follow && typeof checked.to === 'number') {
     // A quiet store would never show that the time has passed.
     refuse('to', 'an offset in a loop that follows (a signal can end it at a time)', range.to)

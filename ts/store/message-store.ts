@@ -360,6 +360,7 @@ export class MessageStore {
     const topic = nameOf(request.topic)
     checkText('topic', topic)
     if (typeof key !== 'string' || key === '') refuse('key', 'a non-empty string', key)
+    if (key.includes(KEY_SEPARATOR)) refuse('key', 'one word, because a space separates the keys of a message', key)
     const count = limit('maxCount', maxCount)
     const before = request.before === undefined ? Infinity : offsetOf('before', request.before)
     const tags = tagsOf(request.tags)

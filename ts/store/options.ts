@@ -11,12 +11,14 @@ import {
   optionalInt,
   str
 } from '../options.js'
+import { pathOf } from '../paths.js'
 
 /** Options of {@link MessageStore.open}. The equivalent Apache settings are in brackets. */
 export const STORE_OPTIONS = {
-  /** The store directory, created if missing [`storePathRootDir`]. Required. */
-  directory: custom('', (key, given) => {
-    if (typeof given === 'string' && given !== '' && !given.includes('\n')) return given
+  /** The store directory as a path or a `file:` URL, created if missing [`storePathRootDir`]. Required. */
+  directory: custom<string, string | URL>('', (key, given) => {
+    const path = pathOf(key, given)
+    if (typeof path === 'string' && path !== '' && !path.includes('\n')) return path
     throw new ConfigError(`option ${key} must be a directory path, not ${quoted(given)}`)
   }),
   /** Opens the store without writing, creating or locking any file, also beside a writer. @default false */
@@ -69,7 +71,7 @@ export const STORE_OPTIONS = {
 }
 
 /** The options of {@link MessageStore.open}. @interface */
-export type MessageStoreOptions = OptionsInput<typeof STORE_OPTIONS> & { directory: string }
+export type MessageStoreOptions = OptionsInput<typeof STORE_OPTIONS> & { directory: string | URL }
 
 /** The checked options. */
 export type StoreSettings = OptionsOf<typeof STORE_OPTIONS>

@@ -246,7 +246,7 @@ describe('the options of servers', () => {
     [{ nameServers: ['x'] }, /option nameServers must name servers as host:port, not "x"/],
     [{ nameServers: ['a:b'] }, /option nameServers must name servers as host:port, not "a:b"/],
     [{ config: null }, /option config must be an object/],
-    [{ config: { listenPort: {} } }, /option config must have strings, .* not object for listenPort/],
+    [{ config: { listenPort: {} } }, /option config must have strings, .* not an object for listenPort/],
     [{ configText: {} }, /option configText must be a string/],
     [{ configText: null }, /option configText must be a string/],
     [{ onEvent: 5 }, /option onEvent must be a function, not 5/],
