@@ -115,7 +115,6 @@ function parseSchema(what: string, given: unknown): Codec {
   }
   const readsText = textReaders.has(deserializer.deserialize)
   return {
-    isDefined: true,
     serialize: serializer.serialize.bind(serializer),
     deserialize: readsText ? deserializer.deserialize : deserializer.deserialize.bind(deserializer)
   }

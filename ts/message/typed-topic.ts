@@ -20,7 +20,7 @@ export type TopicSchema = StandardSchema<unknown> | (Serializer<never> & Deseria
  *
  * @group Supporting types, not for direct use
  */
-export type Codec = Serializer<unknown> & Deserializer<unknown> & { readonly isDefined: true }
+export type Codec = Serializer<unknown> & Deserializer<unknown>
 
 /**
  * The schemas of a topic. Other copies of this package read it too, so its shape must stay.
@@ -198,12 +198,6 @@ export type NameOr<Topic extends AnyTopic> = string | ByTopic<Topic, string, Top
 /** It goes by the shape, because the definition may come from another copy of this package. */
 export function isDefinition(topic: unknown): topic is AnyTopic {
   return typeof topic === 'object' && topic !== null && '~schemas' in topic
-}
-
-/** Whether a definition has made the message's `value`. */
-export function hasDefinedValue(message: MessageExt): boolean {
-  const parser = message.parsedWith
-  return parser !== undefined && 'isDefined' in parser
 }
 
 /** The name of a topic. It is not validated. */

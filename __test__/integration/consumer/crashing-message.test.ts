@@ -143,8 +143,7 @@ describe('with retry.attempts', { concurrency: true }, () => {
   it('after one crash, a long call holds up its queue only for a while', async () => {
     await topicWith(producer, 'Long', 1, ['long', 'quick'])
     const calls: string[] = []
-    const handler: Handler = async (body, _life, signal) =>
-      calls.push(body) && (body === 'long' ? hang(signal) : undefined)
+    const handler: Handler = async (body, _life, signal) => calls.push(body) && body === 'long' && hang(signal)
     const first = await live('Long', handler)
     await until('both are called', () => calls.length === 2)
     await first.kill()

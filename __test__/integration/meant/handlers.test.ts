@@ -136,7 +136,6 @@ for (const [name, kind] of Object.entries(KINDS)) {
   meant(`the result of each kind of handler: ${name}`, [
     ['an Observable', () => outcomeOf(() => defer(decline), { kind }), DECLINED],
     ['a list of promises from an async function', () => outcomeOf(async () => [of(1), decline()], { kind }), DECLINED],
-    ['false', () => consume(() => false, { kind }), refused(/returned false.*return nothing.*or throw/)],
     [
       'a done callback',
       () => consume((_job, done: Work) => done(), { kind }),

@@ -88,7 +88,7 @@ function call(listener: () => unknown, messages = [received()]): unknown {
     namespace: 'shop',
     timeoutMs: 60_000,
     hooks: new ConsumerHooks(assert.ifError),
-    statusOf: statusReader(CONCURRENT_STATUSES, false)
+    statusOf: statusReader(CONCURRENT_STATUSES, false, assert.ifError)
   }
   const { signal } = new AbortController()
   const callContext = { messageQueue: new MessageQueue('T', 'a', 2), signal, timeoutSignal: signal }

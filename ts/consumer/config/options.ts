@@ -120,7 +120,7 @@ const OWN_OPTIONS = {
   whenUnreadable: oneOf(['deadLetter', 'skip', 'fail'], 'deadLetter'),
   /**
    * Whether only a success status or nothing acknowledges a message. Any other return value of a listener, such as
-   * `true` or `null`, is then reported and counts as a failure. @default false
+   * `false` or `null`, is then reported and counts as a failure. @default false
    */
   strictListenerResult: bool(false),
   /** The maximum number of concurrent listener calls. @default 20 */

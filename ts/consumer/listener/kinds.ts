@@ -145,7 +145,7 @@ function serviceOptions(
   const { instance, offsets, report } = member
   const { consumerGroup, namespace } = config
   const timeoutMs = config.consumeTimeoutMs ?? config.consumeTimeout * 60_000
-  const statusOf = statusReader(statuses, config.strictListenerResult, listeners.hasJavaListener)
+  const statusOf = statusReader(statuses, config.strictListenerResult, report, listeners.hasJavaListener)
   const { dispatch } = listeners
   const call: typeof dispatch = (messages, context) => started(dispatch(messages, context))
   const { namespaceV2 } = instance.config

@@ -1,3 +1,4 @@
+import type { ErrorReporter } from '../../diagnostics.js'
 import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { editDistance } from '../../options.js'
@@ -11,10 +12,9 @@ export type ListenerStatuses = readonly [success: string, later: string, ...othe
 export const CONCURRENT_STATUSES: ListenerStatuses = ['CONSUME_SUCCESS', 'RECONSUME_LATER']
 export const ORDERLY_STATUSES: ListenerStatuses = ['SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT', 'COMMIT', 'ROLLBACK']
 
-/** It may mean a failure, but `message => stream.write(message.body)` returns it too. */
+/** It may mean a failure, but `message => stream.write(message.body)` returns it after its work is done. */
 const RETURNED_FALSE =
-  'a listener returned false, which could mean success or failure, so its messages count as failed: return nothing ' +
-  'to acknowledge them, or throw to retry them'
+  'a listener returned false, which acknowledges its messages: throw to retry them, or set strictListenerResult'
 
 /**
  * The status that a listener's return value stands for.
@@ -32,9 +32,11 @@ export type StatusOf = (result: unknown, message: MessageExt) => string
 export function statusReader(
   statuses: ListenerStatuses,
   strict: boolean,
+  report: ErrorReporter,
   hasJavaListener?: (message: MessageExt) => boolean
 ): StatusOf {
   const expected = `${['nothing', ...statuses.slice(0, -1)].join(', ')} or ${statuses.at(-1)}`
+  let hasReportedFalse = false
   return (result, message) => {
     if (result === undefined) return statuses[0]
     if (typeof result === 'string') {
@@ -42,13 +44,16 @@ export function statusReader(
       if (ORDERLY_STATUSES.includes(result) && hasJavaListener?.(message) === true) throw lacksOrder(result)
     }
     if (isError(result)) throw result
-    if (result === false) throw new InvalidArgumentError(RETURNED_FALSE)
     checkHasRun(result)
     // A listener for several messages may return a status for each.
     if (Array.isArray(result) && result.includes(statuses[1])) return statuses[1]
     const letters = lettersOf(result)
     if (!strict && SUCCESS_WORDS.has(letters)) return statuses.includes(letters) ? letters : statuses[0]
     if (strict || looksLikeStatus(letters)) throw invalid('what a listener returns', expected, result)
+    if (result === false && !hasReportedFalse) {
+      hasReportedFalse = true
+      report(new InvalidArgumentError(RETURNED_FALSE), 'consuming')
+    }
     return statuses[0]
   }
 }

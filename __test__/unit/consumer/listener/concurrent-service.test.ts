@@ -36,7 +36,7 @@ function setUp(options: Partial<ConsumeServiceOptions>): Fixture {
   const queue = new ProcessQueue(new MessageQueue('T', 'a', 0), new ConsumeStats())
   const service = new ConsumeConcurrentlyService({
     listener: () => undefined,
-    statusOf: statusReader(CONCURRENT_STATUSES, false),
+    statusOf: statusReader(CONCURRENT_STATUSES, false, () => undefined),
     concurrency: 20,
     isLastAttempt: async () => false,
     timeoutMs: 900_000,
@@ -221,7 +221,7 @@ describe('the listener', () => {
   }
 
   it('that returns a value that is not meant as a status has succeeded', async () => {
-    const values = [null, true, 1, '', 'OK', 'committed', 'order-17', [undefined], Promise.resolve({ rowCount: 1 })]
+    const values = [null, false, 1, '', 'OK', 'committed', 'order-17', [undefined], Promise.resolve({ rowCount: 1 })]
     const { submit, queue } = setUp({ listener: ([message]) => values[message!.queueOffsetNumber] as never })
     submit([...values.keys()])
     await settle()

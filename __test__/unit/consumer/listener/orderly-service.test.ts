@@ -49,7 +49,7 @@ class Fixture {
           }
           this.calls.push({ offsets: messages.map(message => message.queueOffsetNumber), context, end })
         }),
-      statusOf: statusReader(ORDERLY_STATUSES, false),
+      statusOf: statusReader(ORDERLY_STATUSES, false, () => undefined),
       keyOf: undefined,
       maxSpan: Infinity,
       concurrency: 20,

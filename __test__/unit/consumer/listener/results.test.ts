@@ -51,12 +51,18 @@ for (const orderly of [false, true]) {
       assert.deepEqual(outcomes, ['SUCCESS', 'EXCEPTION'])
     })
 
+    it('acknowledges if it is false, which is reported once', async t => {
+      const { outcomes, errors } = await consume(t, [false, null, { id: 1 }, false])
+      assert.deepEqual([outcomes, errors.length], [Array(4).fill('SUCCESS'), 1])
+      assert.match(errors[0]!.message, /returned false.*strictListenerResult/)
+    })
+
     it('acknowledges if it only resembles work', async t => {
       const results = [null, { subscribe: () => undefined }, [].values()]
       assert.deepEqual(await consume(t, results), { outcomes: Array(3).fill('SUCCESS'), errors: [] })
     })
 
-    for (const result of [null, true, 0, 'done', { id: 1 }]) {
+    for (const result of [false, null, true, 0, 'done', { id: 1 }]) {
       it(`is a failure under strictListenerResult if it is ${JSON.stringify(result)}`, async t => {
         const { outcomes, errors } = await consume(t, [result], { strictListenerResult: true })
         assert.deepEqual(outcomes, ['FAILED'])
