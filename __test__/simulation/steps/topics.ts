@@ -60,10 +60,17 @@ export async function deleteTopic(world: World, topic: Topic): Promise<void> {
   world.model.topicDeleted(topic)
 }
 
-async function update(world: World, topic: Topic, readQueueNums: number, writeQueueNums: number): Promise<void> {
+/** @param grows whether the read queues have to follow by themselves */
+async function update(
+  world: World,
+  topic: Topic,
+  readQueueNums: number,
+  writeQueueNums: number,
+  grows = false
+): Promise<void> {
   world.model.rebalancedAt = world.model.next()
-  const resize = (force: boolean): Promise<void> =>
-    world.admin.topics.update(topic.name, { readQueueNums, writeQueueNums }, { force })
+  const settings = grows ? { writeQueueNums } : { readQueueNums, writeQueueNums }
+  const resize = (force: boolean): Promise<void> => world.admin.topics.update(topic.name, settings, { force })
   const overrule = (error: Error): Promise<void> => {
     if (error.message.includes('overtake')) world.trace.count('resize refused', error.message)
     return resize(true)
@@ -77,8 +84,9 @@ export const TOPIC_STEPS = {
   resize: step(3, fc.record({ topic: TOPIC, queues: QUEUES, remove: fc.boolean() }), async (world, args) => {
     await repairDisk(world)
     const topic = await ensureTopic(world, args.topic)
+    const grows = args.queues > topic.readQueues
     topic.readQueues = Math.max(topic.readQueues, args.queues)
-    await update(world, topic, topic.readQueues, args.queues)
+    await update(world, topic, topic.readQueues, args.queues, grows)
     if (!args.remove || topic.readQueues === args.queues || args.queues === 1) return
     await drain(world)
     // With equal numbers the broker keeps queues until their messages have expired. Unequal ones need two queues.

@@ -53,7 +53,9 @@ export const WAITING_STEPS = {
       const message = world.model.createMixedMessage(spec)
       message.delay = { minMs: ms, maxMs: ms }
       if (message.id % 2 === 1) message.deduplicationId = `id-${message.id}`
-      const value = { delayMs: ms, delayTimeSec: ms / SECOND, deliverAt: new Date(message.sentAt.wall + ms) }[by]
+      const due = new Date(message.sentAt.wall + ms)
+      const deliverAt = message.id % 3 === 0 ? Temporal.Instant.fromEpochMilliseconds(due.getTime()) : due
+      const value = { delayMs: ms, delayTimeSec: ms / SECOND, deliverAt }[by]
       await world.wait.during('a send', track(world, message, producer.send({ ...toInit(message), [by]: value })))
     }
   ),
