@@ -24,6 +24,7 @@ const EVERYWHERE = new Set([
   'errors',
   'thrown',
   'exposure',
+  'call-options',
   'causes',
   'options',
   'diagnostics',

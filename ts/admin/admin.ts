@@ -1,4 +1,5 @@
 import { abortable } from '../abort-listeners.js'
+import { signalIn } from '../call-options.js'
 import type { ClientInstance } from '../client/client-instance.js'
 import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
@@ -197,7 +198,7 @@ export class Admin {
 
   /** A stream of client events from now on; see `PushConsumer#status()`. */
   status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#life.status.stream(options.signal)
+    return this.#life.status.stream(signalIn('status()', options))
   }
 
   /**
@@ -208,7 +209,7 @@ export class Admin {
    * @throws ConfigError, RouteError if no name server can be found, AbortedError
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#life.start(options.signal)
+    return Promise.try(() => this.#life.start(signalIn('start()', options)))
   }
 
   /** Closes connections that no other client uses. */

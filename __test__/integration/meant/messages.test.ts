@@ -199,6 +199,13 @@ meant('the arguments of a send', [
     () => new MessageQueue('Calls', 'a', '1' as never),
     refused(/new MessageQueue\(topic, brokerName, queueId\)/)
   ],
+  [
+    'a bare queue for sendBatch()',
+    () => producer.sendBatch([made()], new MessageQueue('T', 'a', 0) as never),
+    refused(/new MessageQueue|messageQueue/)
+  ],
+  ['a time for shutdown()', () => producer.shutdown(5_000 as never), refused(/takes options such as \{ signal \}/)],
+  ['a timeout for flush()', () => producer.flush({ timeoutMs: 5 } as never), refused(/no option timeoutMs/)],
   ['a Map as the options of a producer', () => new Producer(new Map() as never), refused(/must be an object/)]
 ])
 

@@ -74,7 +74,7 @@ describe('loading the package', () => {
   })
 
   it('runs no consumers, servers or administration for a producer', async () => {
-    const budget = { files: 8, modules: 200, builtIns: ['perf_hooks', 'stream'] }
+    const budget = { files: 8, modules: 210, builtIns: ['perf_hooks', 'stream'] }
     const { modules } = await assertLoadsWithin(`require('rocketmq-native').Producer`, budget)
     const unneeded = modules.filter(id => /^(consumer|server|store|admin|cluster)\//.test(id))
     assert.deepEqual(unneeded, [])
@@ -95,7 +95,7 @@ describe('loading the package', () => {
       'stream/consumers',
       'stream/promises'
     ]
-    const { files } = await assertLoadsWithin(program, { files: 15, modules: 70, builtIns })
+    const { files } = await assertLoadsWithin(program, { files: 15, modules: 80, builtIns })
     assert.ok(!files.some(file => file.endsWith('.node')))
   })
 

@@ -117,7 +117,7 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
         ],
         [admin.groups.create('New', { retryMaxTimes: 'no' } as object), /retryMaxTimes must be a whole number/],
         [admin.groups.lag(''), /blank/],
-        [admin.offsets.reset(GROUP, ORDERS, new Date('no')), /time must be a Date/]
+        [admin.offsets.reset(GROUP, ORDERS, new Date('no')), /target other than 'begin' and 'end' must be a Date/]
       ]
       for (const [call, message] of wrong) {
         await assert.rejects(

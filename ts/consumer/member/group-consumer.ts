@@ -1,6 +1,6 @@
+import { signalIn, signalOfShutdown } from '../../call-options.js'
 import { ServiceState } from '../../client/service-state.js'
 import type { ClientEvent } from '../../diagnostics.js'
-import { isDeliberate, signalIn } from '../config/call-arguments.js'
 import type { ConsumerHealth } from './health.js'
 import type { GroupConfig, Membership } from './membership.js'
 
@@ -102,7 +102,7 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
     let signal: AbortSignal | undefined
     try {
-      signal = isDeliberate(options) ? signalIn('shutdown()', options) : options?.signal
+      signal = signalOfShutdown(options)
     } catch (error) {
       return Promise.reject(error)
     }
