@@ -103,6 +103,11 @@ meant('the name of a setting', [
     () => runWithFile('allowTunnel=true\n', 'namesrv'),
     didYouMean('allowTunnels')
   ],
+  [
+    "a misspelling in a name server's configText",
+    () => startNameServer('allowTunnel=true'),
+    didYouMean('allowTunnels')
+  ],
   ["Apache's names in a name server's configText", () => startNameServer('orderMessageEnable=true'), means(true)],
   [
     'a misspelling in `config set`',
@@ -142,6 +147,8 @@ meant('the value of a setting', [
   conf("storePathRootDir='/data'", refused(/without quotes expected \(did you mean \/data\?\)/)),
   conf('storePathRootDir=C:\\data', refused(/with \\ written as \\\\ or \//)),
   conf('fileReservedTime=720 # 30 days', refused(/a comment needs a line of its own/)),
+  conf('regionId=east # the first', refused(/a comment needs a line of its own/)),
+  conf('storePathRootDir=/data\t#the big disk', refused(/a comment needs a line of its own/)),
   conf('regionId=east \\#2', means('east #2')),
   config('regionId', 'east #2', means('east #2')),
   // Scripts append to a file in order to override it, as Apache's broker allows.

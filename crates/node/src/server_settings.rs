@@ -117,7 +117,8 @@ pub struct NativeBrokerConf {
 /// what it is a line of.
 #[napi(catch_unwind)]
 pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrokerConf> {
-    let parsed = BrokerConfigFile::parse(&conf).map_err(|error| match file {
+    let parse = if file.is_some() { BrokerConfigFile::parse_written } else { BrokerConfigFile::parse };
+    let parsed = parse(&conf).map_err(|error| match file {
         Some(file) => Error::new(Status::InvalidArg, format!("{file}, line {}: {error}", error.line())),
         None => failure(&error),
     });

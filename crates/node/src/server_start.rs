@@ -7,7 +7,7 @@ use napi::bindgen_prelude::{ClassInstance, Function};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use rocketmq_auth::{AuditKind, AuditLine, SecurityConfig};
-use rocketmq_broker::{BrokerConfig, BrokerConfigFile, EventSink};
+use rocketmq_broker::{BrokerConfig, BrokerConfigFile, EventSink, check_name_server_keys};
 use rocketmq_codec::with_excerpts;
 use rocketmq_env::OsFs;
 use rocketmq_namesrv::{Event, EventListener, NameServerConfig};
@@ -138,6 +138,7 @@ fn lone_name_server(alone: NativeLoneNameServer, port: u16, warnings: &mut Vec<S
     let ip: IpAddr = host
         .parse()
         .map_err(|_error| Error::new(Status::InvalidArg, format!("host {host} is not an IP address to listen on")))?;
+    check_name_server_keys(&conf).map_err(|error| Error::from_reason(format!("line {}: {error}", error.line())))?;
     Ok(NameServerConfig {
         listen: SocketAddr::new(ip, port),
         directory: data_dir.map(Into::into),
