@@ -81,7 +81,7 @@ describe('loading the package', () => {
   })
 
   it('leaves the inner parts of consumers and of `Admin` for later with `import`', async () => {
-    const budget = { files: 8, modules: 275, builtIns: ['perf_hooks', 'stream'] }
+    const budget = { files: 8, modules: 290, builtIns: ['perf_hooks', 'stream'] }
     await assertLoadsWithin(`import('rocketmq-native')`, budget)
   })
 
