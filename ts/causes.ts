@@ -125,6 +125,16 @@ export function isDenialAsSystemError(responseCode: number, remark = ''): boolea
   return responseCode === SYSTEM_ERROR && (DENIAL_OF_PROXY.test(remark) || DENIAL_OF_PLAIN_ACL.test(remark))
 }
 
+/** How Apache's authorization refuses a request for which it has no rule, from 5.5.1 on. */
+export function saysNoRule(remark = ''): boolean {
+  return remark.startsWith('authorization context is empty')
+}
+
+/** Whether Apache's broker has discarded a pop as expired. It has the code of an empty poll. */
+export function saysPopExpired(remark = ''): boolean {
+  return remark.endsWith('timeout too much')
+}
+
 /** Why access was refused. */
 export type Denial =
   | { readonly cause: 'unsigned' | 'wrongSignature' | 'unknownUser' | 'disabledUser' | 'noPermission' }

@@ -1,3 +1,4 @@
+import { saysNoRule } from '../causes.js'
 import { RequestCode, ResponseCode } from './request-code.js'
 import type { RemotingCommand } from './types.js'
 
@@ -7,7 +8,7 @@ import type { RemotingCommand } from './types.js'
  */
 export function lacksRule({ code, remark }: RemotingCommand): boolean {
   const isRefusal = code === ResponseCode.NO_PERMISSION || code === ResponseCode.SYSTEM_ERROR
-  return isRefusal && remark?.startsWith('authorization context is empty') === true
+  return isRefusal && saysNoRule(remark)
 }
 
 /** What a server without authorization responds instead, so that no caller has to know of that refusal. */

@@ -1,3 +1,4 @@
+import { saysPopExpired } from '../../causes.js'
 import { BrokerError } from '../../errors.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
@@ -28,7 +29,7 @@ export class BornTime {
    * @throws BrokerError if the broker takes a pop with a real time for expired
    */
   note({ pollMs, sentMs }: Pop, { code, remark = '' }: RemotingCommand, address: string): void {
-    if (code !== ResponseCode.POLLING_TIMEOUT || !remark.endsWith('timeout too much')) return
+    if (code !== ResponseCode.POLLING_TIMEOUT || !saysPopExpired(remark)) return
     // A long poll that ends late gets the same remark.
     if (timers.now() - sentMs >= Math.max(GRACE_MS, pollMs / 2)) return
     if (this.#isRequired) {
