@@ -427,6 +427,8 @@ export function quoted(given: unknown): string {
       return quotedText(given)
     case 'function':
       return 'a function'
+    case 'bigint':
+      return `${given}n`
     case 'symbol':
       return 'a symbol'
     case 'object':

@@ -8,6 +8,7 @@ import { readRecord } from '../data-directory/record.js'
 import { writePrivateFile } from '../durable-files.js'
 import { localAddress } from '../message/local-address.js'
 import { readBrokerConf, readSetting } from '../native.js'
+import { pathOf } from '../paths.js'
 import { brokerConf } from '../server/broker-conf.js'
 import type { ServerOptions } from '../server/options.js'
 import type { ServerCredentials } from '../server/security-options.js'
@@ -59,7 +60,8 @@ export class SecureSetup {
    */
   static async open(options: ServerOptions, flags: SecureFlags): Promise<SecureSetup | undefined> {
     const isRequested = (flags.secure ?? flags.secrets) !== undefined
-    const { root } = locateStore(options, DEFAULT_DATA_DIR)
+    const dataDir = options.dataDir === undefined ? undefined : pathOf('dataDir', options.dataDir)
+    const { root } = locateStore({ ...options, dataDir }, DEFAULT_DATA_DIR)
     const directory = resolve(root, SECURITY)
     const hasStarted = existsSync(join(directory, 'client.env'))
     const isNew = !hasStarted && !existsSync(join(directory, CREDENTIALS))

@@ -175,7 +175,7 @@ export const SERVER_OPTIONS = {
    * The data directory. Messages, offsets and topics in it survive a restart.
    * @default a temporary directory, removed on `shutdown()` or process exit
    */
-  dataDir: custom<string | undefined, string>(undefined, directory),
+  dataDir: custom<string | undefined, string | URL>(undefined, directory),
   /**
    * The port of the Prometheus endpoint `/metrics`; 0 picks a free port. It listens on loopback unless the setting
    * `metricsPromExporterHost` is given.

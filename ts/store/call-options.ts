@@ -63,6 +63,21 @@ export function placeOf(what: string, given: LongLike | Date | ExactTime): Place
   return isTimeObject(given) ? epochMs(what, given) : toLong(what, given)
 }
 
+/** No queue has so many messages, and as milliseconds this is in 2001. */
+const OFFSETS_LIKE_TIMES = { from: 1e12, to: 1e13 }
+
+/** @throws InvalidArgumentError if a place in a queue is a number that seems to be a time */
+export function checkPlaceInQueue(what: string, place: Place | undefined): void {
+  if (
+    typeof place !== 'object' ||
+    place.high === 0 ||
+    place.lt(OFFSETS_LIKE_TIMES.from) ||
+    place.gte(OFFSETS_LIKE_TIMES.to)
+  )
+    return
+  refuse(what, 'an offset, or a time as a Date', place.toNumber())
+}
+
 /** An offset of a queue, which is never negative. */
 export function offsetOf(what: string, given: LongLike): number {
   const offset = toLong(what, given).toNumber()

@@ -11,7 +11,15 @@ import { type NativeLock, type NativeMessageStore, type NativeStoredQueue, openM
 import { readOptions } from '../options.js'
 import { type TimeLike, epochMs } from '../time.js'
 import { checkQueue, checkText, checkWellFormed, limit, refuse, tagsOf } from './arguments.js'
-import { checkGetRequest, checkQueryRequest, expectedOffsetOf, offsetOf, placeOf, readRange } from './call-options.js'
+import {
+  checkGetRequest,
+  checkPlaceInQueue,
+  checkQueryRequest,
+  expectedOffsetOf,
+  offsetOf,
+  placeOf,
+  readRange
+} from './call-options.js'
 import { filesUnder } from './files.js'
 import { FlushWaiter } from './flush-waiter.js'
 import { ANY_QUEUE, Followers, keyOfQueue } from './followers.js'
@@ -323,6 +331,7 @@ export class MessageStore {
     const { queueId = 0, maxCount = DEFAULT_COUNT, maxBytes = DEFAULT_BYTES } = request
     const topic = nameOf(request.topic)
     const place = placeOf('offset', request.offset)
+    checkPlaceInQueue('offset', place)
     const { low, high } = typeof place === 'number' ? this.offsetByTime(topic, queueId, place) : place
     const tags = tagsOf(request.tags)
     const number = this.#find(topic, queueId)
@@ -438,6 +447,8 @@ export class MessageStore {
 
   #queueSequence(given: string | TopicDefinition, queueId: number, givenRange: Range): Sequence {
     const range = readRange('queue()', givenRange)
+    checkPlaceInQueue('from', range.from)
+    checkPlaceInQueue('to', range.to)
     const topic = nameOf(given)
     checkQueue(topic, queueId)
     // Only a broker deletes topics, so a writer's topics stay.

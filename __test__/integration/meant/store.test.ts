@@ -108,6 +108,8 @@ meant('a loop', [
   ['a bigint and a Long as offsets', queue({ from: 1n, to: Long.fromInt(2) }), means('B')],
   ['a start that counts from the end', queue({ from: -1 }), refused(/from must be an offset from 0.*, not -1/)],
   ['an end that counts from the end', queue({ to: -1 }), refused(/to must be an offset from 0/)],
+  ['milliseconds as an offset', queue({ from: Date.now() }), refused(/from must be an offset, or a time as a Date/)],
+  ['an Instant', queue({ to: Temporal.Instant.from('2020-01-01T00:00Z') }), means('')],
   ['an offset as the range', queue(1), refused(/range must be an object, not 1/)],
   ['a Date as the range', queue(new Date()), refused(/range must be an object, not .* Date/)],
   ['a signal as the range', queue(AbortSignal.abort()), refused(/range must be an object/)],
