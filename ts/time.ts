@@ -11,7 +11,9 @@ export interface ExactTime {
 /** A point in time: a `Date`, a `Temporal.Instant`, a `Temporal.ZonedDateTime`, or milliseconds since 1970. */
 export type TimeLike = Date | ExactTime | number
 
-/** The numbers that stand for a time of this century in another unit. As milliseconds they are in 1970, or far ahead. */
+/**
+ * The numbers that stand for a time of this century in another unit. As milliseconds they are in 1970, or far ahead.
+ */
 const OTHER_UNITS = [
   { from: 1e9, to: 4.2e9, unit: 'seconds', remedy: 'multiply it by 1000' },
   { from: 2e13, to: 2.1e13, unit: 'yyyyMMddHHmmss', remedy: 'pass a Date' },

@@ -23,7 +23,9 @@ type Start = (storeDirectory: string, nameServerPort: number, properties: Broker
 
 const apache: Start = (storeDirectory, nameServerPort, properties) =>
   ApacheBroker.start({ storeDirectory, nameServerPort, properties: { timerFlushIntervalMs: 1000, ...properties } })
-/** It writes its wheel to `timerwheel.<position>`. Its second start finds one, and leaves `timerwheel` empty for good. */
+/**
+ * It writes its wheel to `timerwheel.<position>`. Its second start finds one, and leaves `timerwheel` empty for good.
+ */
 const apacheWithSnapshots: Start = async (storeDirectory, nameServerPort, properties) => {
   const withSnapshots = { ...properties, timerWheelSnapshotFlush: true, timerWheelSnapshotIntervalMs: 1_000 }
   {

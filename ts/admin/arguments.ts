@@ -56,7 +56,9 @@ export const EACH: unique symbol = Symbol('each')
 
 type AnySignature = readonly AnyParameter[] | { readonly yields: readonly AnyParameter[] }
 
-/** The part as the application gets it. The parts call each other unchecked, because they pass their whole options on. */
+/**
+ * The part as the application gets it. The parts call each other unchecked, because they pass their whole options on.
+ */
 export function withCheckedArguments<Part extends object>(
   name: string,
   part: Part,

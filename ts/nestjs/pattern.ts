@@ -76,7 +76,9 @@ export function typedPattern(pattern: unknown): TopicPattern<TopicDefinition> | 
   return isDefinition(pattern) ? new TopicPattern(pattern as TopicDefinition, undefined) : undefined
 }
 
-/** @throws InvalidArgumentError for an object such as a RegExp or a Set, which NestJS would take for the pattern `{}` */
+/**
+ * @throws InvalidArgumentError for an object such as a RegExp or a Set, which NestJS would take for the pattern `{}`
+ */
 export function checkedPattern<Pattern>(pattern: Pattern): Pattern {
   if (typeof pattern !== 'object' || pattern === null || isRecord(pattern) || Array.isArray(pattern)) return pattern
   throw new InvalidArgumentError(

@@ -14,7 +14,9 @@ export interface RocketMQRecordOptions extends Omit<MessageInit, 'topic' | 'tags
 }
 
 const SET_BY_THE_CALL = ['topic', 'tags', 'body']
-/** The message checks the spelling of the others. It always has the last two, so it would let `headers` or `tag` pass. */
+/**
+ * The message checks the spelling of the others. It always has the last two, so it would let `headers` or `tag` pass.
+ */
 const FIELDS = new Fields('a record', ['timeoutMs', 'properties', 'tags'])
 
 /**

@@ -1,4 +1,6 @@
-/** A server's settings with a neighbouring name, type or spelling, and a client's option that this broker cannot honour. */
+/**
+ * A server's settings with a neighbouring name, type or spelling, and a client's option that this broker cannot honour.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
@@ -72,7 +74,9 @@ async function startNameServer(configText: string): Promise<boolean> {
 
 const didYouMean = (name: string) => refused(new RegExp(`no such setting; did you mean ${name}\\?`))
 const NO_EFFECT = ": a setting of Apache's broker that has no effect on this one"
-/** Real names of Apache's that are near to one of this broker's: of 4.x, 5.0.0, 5.5.1, a plug-in and the name server. */
+/**
+ * Real names of Apache's that are near to one of this broker's: of 4.x, 5.0.0, 5.5.1, a plug-in and the name server.
+ */
 const APACHE_NAMES = [
   'mapedFileSizeCommitLog',
   'maxDelayTime',

@@ -19,7 +19,9 @@ function certificatesIn(settings: TlsSettings): number {
   return revealTls(settings).authorities.split('BEGIN CERTIFICATE').length - 1
 }
 
-/** Whether the default settings trust {@link CA} in a process with these variables and flags, after it has run `code`. */
+/**
+ * Whether the default settings trust {@link CA} in a process with these variables and flags, after it has run `code`.
+ */
 function trustsCa(variables: NodeJS.ProcessEnv, flags: readonly string[] = [], code = ''): boolean {
   const module = join(__dirname, '../../../ts/remoting/tls-settings.js')
   const script = `${code}

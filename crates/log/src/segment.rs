@@ -174,7 +174,8 @@ impl Segment {
     /// Makes `len` bytes at `offset` of this file zero again.
     pub(crate) fn zero(&self, offset: u64, len: u64) -> Result<(), LogError> {
         match self.windows.zero(&*self.file, offset, len).map_err(io_failed("zero", &self.path, offset)) {
-            // A hole needs space on btrfs and XFS. A write that a full disk has refused has often left nothing to erase.
+            // A hole needs space on btrfs and XFS. A write that a full disk has refused has often left nothing to
+            // erase.
             Err(error) if error.is_storage_full() => self.overwrite_nonzero(offset, offset + len),
             outcome => outcome,
         }

@@ -14,7 +14,7 @@ export const ConsumeConcurrentlyStatus = {
 /** One of {@link ConsumeConcurrentlyStatus}. */
 export type ConsumeConcurrentlyStatus = (typeof ConsumeConcurrentlyStatus)[keyof typeof ConsumeConcurrentlyStatus]
 
-/** The fields that only the context of a concurrent listener has, and those of an orderly one. */
+/** The fields that only the context of a concurrent or of an orderly listener has. */
 export const CONCURRENT_FIELDS = ['ackIndex', 'delayLevelWhenNextConsume']
 export const ORDERLY_FIELDS = ['autoCommit', 'suspendCurrentQueueTimeMillis']
 

@@ -11,8 +11,8 @@ const GRACE_MS = 500
 
 /**
  * The field `bornTime` of the pops to one broker. For 0 a broker puts in its own time, so the clocks may differ. With
- * authorization, Apache's 5.5.1 keeps the 0 and takes each pop for expired (`PopLiteMessageProcessor.java`). Only such a
- * broker gets the time of this machine.
+ * authorization, Apache's 5.5.1 keeps the 0 and takes each pop for expired (`PopLiteMessageProcessor.java`). Only such
+ * a broker gets the time of this machine.
  */
 export class BornTime {
   #isRequired = false

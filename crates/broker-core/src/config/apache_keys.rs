@@ -1,7 +1,8 @@
 //! The names of Apache's settings, separated by spaces.
 
 /// Every name that Apache's broker 5.5.0 or 5.5.1 accepts in its configuration file: the fields of `BrokerConfig`,
-/// `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`, and those of `AuthConfig` that have no effect here.
+/// `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`, and the fields of `AuthConfig` that have no
+/// effect here.
 pub const APACHE_KEYS: &str = "\
     aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond authConfigPath \
     statefulAuthenticationCacheExpiredSecond statefulAuthenticationCacheMaxNum \
@@ -132,8 +133,9 @@ pub const APACHE_KEYS: &str = "\
     popRocksdbWriteBufferSize rocksdbCQSelectiveDoubleWriteEnable maxCheckMessageReuseBufferSize \
     correctMinOffsetMadviseEnable";
 
-/// The further names in any release since 4.0.0, and on the branch `develop` after 5.5.1. They include those of tiered
-/// storage, the broker container, the name server and the controller. Some hold a secret, so their values are not kept.
+/// The further names in any release since 4.0.0, and on the branch `develop` after 5.5.1. They include the names for
+/// tiered storage, the broker container, the name server and the controller. Some hold a secret, so their values are
+/// not kept.
 pub const OTHER_APACHE_KEYS: &str = "\
     batchWriteKvCqSize brokerConfigPaths brokerContainerIP clientRequestThreadPoolNums \
     clientRequestThreadPoolQueueCapacity clusterName clusterTest commercialBigCount commercialEnable \

@@ -152,8 +152,8 @@ pub(crate) fn as_listed<'a>(key: &str, value: &'a str) -> &'a str {
 }
 
 impl BrokerConfigFile {
-    /// Reads the text of a `broker.conf`. A misspelt key, or a value that cannot be honoured, is an error. A key without
-    /// effect is a warning. Of several lines with one key the last applies, as in Apache's broker.
+    /// Reads the text of a `broker.conf`. A misspelt key, or a value that cannot be honoured, is an error. A key
+    /// without effect is a warning. Of several lines with one key the last applies, as in Apache's broker.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let (file, errors) = Self::parse_leniently(text)?;
         errors.into_iter().next().map_or(Ok(file), Err)
