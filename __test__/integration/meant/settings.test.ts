@@ -82,7 +82,7 @@ const APACHE_NAMES = [
   'maxDelayTime',
   'rocksdbCQSelectiveDoubleWriteEnable',
   'tieredStoreFileReservedTime',
-  'timerWheelSnapshotFlush',
+  'timerWheelSnapshotIntervalMs',
   'orderMessageEnable'
 ]
 /** Many files in use have these, although no release of Apache's reads them. */
@@ -90,6 +90,7 @@ const COPIED_NAMES = ['storePathConsumeQueue', 'storePathIndex', 'storeCheckpoin
 
 meant('the name of a setting', [
   conf('fileReservedTme=720', refused(/line 1: fileReservedTme: no such setting; did you mean fileReservedTime\?/)),
+  conf('timerWheelSnapshotFlush=true', means('true')),
   conf('FileReservedTime=720', didYouMean('fileReservedTime')),
   conf('file_reserved_time=720', didYouMean('fileReservedTime')),
   conf('"fileReservedTime": 720', didYouMean('fileReservedTime')),

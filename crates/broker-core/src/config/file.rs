@@ -97,8 +97,9 @@ impl ConfigError {
     }
 }
 
-/// Apache's switches for lite topics, with its defaults. This broker serves lite topics with either value.
-const LITE_SWITCHES: &[(&str, &str)] = &[("enableLmq", "false"), ("enableMultiDispatch", "false")];
+/// Apache's switches with its defaults. With either value, this broker serves lite topics and reads the timer wheel.
+const FREE_SWITCHES: &[(&str, &str)] =
+    &[("enableLmq", "false"), ("enableMultiDispatch", "false"), ("timerWheelSnapshotFlush", "false")];
 
 const NO_LIGHT_QUEUES: &str = "enableMultiDispatch: sends to light queues, such as those of Apache's MQTT gateway, are refused, so keep \
     Apache's broker for those. Lite topics work without this setting";
@@ -223,7 +224,7 @@ impl BrokerConfigFile {
             if !value.eq_ignore_ascii_case(supported) {
                 return Err(ConfigError::NotSupported { line, key, value: value.to_owned(), supported });
             }
-        } else if LITE_SWITCHES.iter().any(|(name, _)| *name == key) {
+        } else if FREE_SWITCHES.iter().any(|(name, _)| *name == key) {
             if !["true", "false"].iter().any(|allowed| value.eq_ignore_ascii_case(allowed)) {
                 return Err(bad_value(line, key, value, InvalidValue::flag(value)));
             }
@@ -293,7 +294,7 @@ impl BrokerConfig {
     /// Apache's settings that have no effect here if the file has them, except those that may hold a secret.
     pub fn settings(&self) -> BTreeMap<String, String> {
         let own = SETTINGS.iter().map(|setting| (setting.key, (setting.show)(self)));
-        let fixed = ONLY_VALUES.iter().chain(LITE_SWITCHES).map(|(key, value)| (*key, (*value).to_owned()));
+        let fixed = ONLY_VALUES.iter().chain(FREE_SWITCHES).map(|(key, value)| (*key, (*value).to_owned()));
         let mut all: BTreeMap<String, String> = own.chain(fixed).map(|(key, value)| (key.to_owned(), value)).collect();
         all.retain(|_, value| !value.is_empty());
         all.extend(self.given.clone());
