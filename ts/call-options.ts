@@ -4,6 +4,8 @@ import { InvalidArgumentError, quoted } from './errors.js'
 import { checkOptionNames } from './options.js'
 import { isPlainObject, isRecord } from './realm.js'
 
+const MAX_EXIT_CODE = 255
+
 /**
  * @param form the options that the method takes, such as `{ signal }`
  * @throws InvalidArgumentError if the value of an option stands in the place of the options
@@ -36,7 +38,14 @@ export function isDeliberate(given: unknown): boolean {
 
 /** As {@link signalIn}, for a method that a program may pass to `process.on()`. */
 export function signalOfShutdown(options: { signal?: AbortSignal | undefined }): AbortSignal | undefined {
-  return isDeliberate(options) ? signalIn('shutdown()', options) : options?.signal
+  return isLimit(options) ? signalIn('shutdown()', options) : options?.signal
+}
+
+/** Whether it is meant to limit a shutdown. An exit code or the result of a promise must not keep a client running. */
+function isLimit(given: unknown): boolean {
+  if (typeof given === 'number') return given > MAX_EXIT_CODE
+  if (typeof given !== 'object' || given === null) return false
+  return isSignal(given) || Object.keys(given).some(name => /^(?:timeout|deadline|force|grace|drain|abort)/i.test(name))
 }
 
 function isSignal(given: object): boolean {

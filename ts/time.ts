@@ -15,7 +15,9 @@ export type TimeLike = Date | ExactTime | number
  * The numbers that stand for a time of this century in another unit. As milliseconds they are in 1970, or far ahead.
  */
 const OTHER_UNITS = [
+  { from: 2e7, to: 2.1e7, unit: 'yyyyMMdd', remedy: 'pass a Date' },
   { from: 1e9, to: 4.2e9, unit: 'seconds', remedy: 'multiply it by 1000' },
+  { from: 2e11, to: 2.1e11, unit: 'yyyyMMddHHmm', remedy: 'pass a Date' },
   { from: 2e13, to: 2.1e13, unit: 'yyyyMMddHHmmss', remedy: 'pass a Date' },
   { from: 1e15, to: 4.2e15, unit: 'microseconds', remedy: 'divide it by 1000' },
   { from: 1e18, to: 4.2e18, unit: 'nanoseconds', remedy: 'divide it by a million' }
@@ -76,6 +78,8 @@ const SPELLINGS: readonly (readonly [RegExp, string])[] = [
  */
 export function parseTime(text: string): number | undefined {
   const iso = SPELLINGS.reduce((each, [pattern, replacement]) => each.replace(pattern, replacement), text)
+  // In 2027-01-31T10-05, ISO 8601 reads an offset, and a person the minutes.
+  if (/[T ]\d\d-/i.test(iso)) return undefined
   if (iso.includes('['))
     return unlessInvalid(() => Temporal.ZonedDateTime.from(iso, { disambiguation: 'reject' }).epochMilliseconds)
   const exact = parseExactTime(iso)

@@ -23,6 +23,7 @@ describe('a time in a text', () => {
     ['Asia/Shanghai', '2027-01-31T10:30+08:00[Europe/Berlin]', undefined],
     ['Asia/Shanghai', '2027-01-31 10:30:00 CST', undefined],
     ['Asia/Shanghai', '2027-02-31', undefined],
+    ['Asia/Shanghai', '2027-01-31T10-05', undefined],
     ['CST-8', '2027-01-31T10:30', '2027-01-31T02:30'],
     ['Europe/Berlin', '2027-03-28T02:30', undefined],
     ['Europe/Berlin', '2027-03-28T03:30', '2027-03-28T01:30'],

@@ -122,7 +122,7 @@ export function time(text: string, nowMs = Date.now()): number {
   const agoMs = spanMs(text)
   if (agoMs !== undefined) return Math.max(0, nowMs - agoMs)
   // With fewer or more digits it is in another unit, such as the seconds of `date +%s`.
-  const ms = /^\d{12,13}$/.test(text) ? Number(text) : (parseTimeOfDay(text, nowMs) ?? parseTime(text))
+  const ms = /^\d{13}$/.test(text) ? Number(text) : (parseTimeOfDay(text, nowMs) ?? parseTime(text))
   if (ms !== undefined) return ms
   throw new InvalidArgumentError(
     'It must be a time: now, 10m (ago), 10:30, 2026-12-31T10:30, 2026-12-31T10:30+08:00, or a Unix time in ' +

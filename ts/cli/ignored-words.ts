@@ -8,6 +8,7 @@ import type { Terminal } from './terminal.js'
 /** They name what a command works on. Somebody who repeats one means both values. */
 const SUBJECTS = new Set([
   '--topic',
+  '--topics',
   '--group',
   '--broker',
   '--cluster',

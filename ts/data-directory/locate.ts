@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { isAbsolute, join, resolve } from 'node:path'
 import { readSetting } from '../native.js'
+import { pathOf } from '../paths.js'
 import { FRESH_COPY, LOG_OWNER, OWN_LOG, RECORD, REPLICA_IDENTITY, STANDBY_OF, SUPERSEDED } from './files.js'
 import { hasQueuedMessages } from './queues.js'
 import { type DirectoryRecord, readRecord } from './record.js'
@@ -48,9 +49,12 @@ export function locateStore({ configText = '', dataDir, config = {} }: StoreChoi
   const fileRoot = readSetting(configText, 'storePathRootDir') || undefined
   const fileLog = readSetting(configText, 'storePathCommitLog') || undefined
   const root = config['storePathRootDir']?.toString().trim() ?? dataDir ?? fileRoot ?? defaultRoot
+  // These refuse a path that only a shell would expand.
+  pathOf('storePathRootDir', root)
   const givenLog = config['storePathCommitLog']?.toString().trim()
   const takesFileLog = fileLog !== undefined && (dataDir === undefined || isLogOf(dataDir, fileLog, fileRoot))
   const log = givenLog ?? (takesFileLog ? fileLog : storeIn(dataDir ?? root).log)
+  pathOf('storePathCommitLog', log)
 
   // The setting takes no comma, which the default may have.
   const isDefault = (givenLog ?? fileLog) === undefined && log === join(root, OWN_LOG)

@@ -42,6 +42,7 @@ export interface ReceivedFrom {
 const MAGIC_V2 = 0xdaa320ab | 0
 const SYS_FLAG = 36
 const BORN_HOST = 48
+const BROKER: unique symbol = Symbol('brokerName')
 /** Their values are the lower 32 bits, which need no allocation. */
 const POSITION: unique symbol = Symbol('commitLogOffset')
 const BORN: unique symbol = Symbol('bornTimestamp')
@@ -63,10 +64,10 @@ const BORN: unique symbol = Symbol('bornTimestamp')
  */
 export class MessageExt {
   // Deep comparisons and spreads see only own fields, so these identify the stored message.
-  /** The name of the broker that it came from. */
-  readonly brokerName: string
   /** CRC-32 of the body as stored, without its highest bit. */
   readonly bodyCRC: number
+  /** @internal */
+  readonly [BROKER]: string
   /** @internal */
   readonly [POSITION]: number
   /** @internal */
@@ -93,8 +94,8 @@ export class MessageExt {
    * @param view a view of the same bytes, for reading numbers; the messages of a response share one
    */
   constructor(buffer: Buffer, start: number, from: ReceivedFrom, view = viewOf(buffer)) {
-    this.brokerName = from.brokerName
     this.bodyCRC = view.getInt32(start + 8)
+    this[BROKER] = from.brokerName
     this[POSITION] = view.getInt32(start + 32)
     this[BORN] = view.getInt32(start + 44)
     this[RECEIVED] = this
@@ -201,6 +202,11 @@ export class MessageExt {
   /** For a transactional message, the commit log offset of its half message. */
   get preparedTransactionOffset(): Long {
     return new Long(this.#view.getInt32(this.#bodyLengthAt - 4), this.#view.getInt32(this.#bodyLengthAt - 8))
+  }
+
+  /** The name of the broker that it came from. */
+  get brokerName(): string {
+    return this[BROKER]
   }
 
   /** The length of the body, in bytes. */

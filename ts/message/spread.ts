@@ -1,4 +1,5 @@
 /** The fields of a received message are getters, which a spread does not copy. So it carries the message along. */
+import { MESSAGE_FIELDS } from './fields.js'
 import type { MessageExt } from './message-ext.js'
 import { plainContent } from './plain-message.js'
 
@@ -14,8 +15,16 @@ export function spreadMessageOf(given: object): MessageExt | undefined {
   return received === given ? undefined : received
 }
 
-/** The object as it would be if the message that was spread into it had been a plain one. */
+/**
+ * The object as it would be if the message that was spread into it had been a plain one.
+ *
+ * @throws InvalidArgumentError for a misspelt field, which the received one would hide
+ */
 export function withSpreadFields<Init extends object>(given: Init): Init {
   const received = spreadMessageOf(given)
-  return received === undefined ? given : { ...plainContent(received, received.body), ...given, [RECEIVED]: undefined }
+  if (received === undefined) return given
+  // The spread has copied the parsed body. Another value is meant as the new body.
+  const isOwnValue = Object.is(Reflect.get(given, 'value'), Reflect.get(received, 'value'))
+  MESSAGE_FIELDS.check(isOwnValue ? { ...given, value: undefined } : given)
+  return { ...plainContent(received, received.body), ...given, [RECEIVED]: undefined }
 }

@@ -369,7 +369,6 @@ export class MessageStore {
     const topic = nameOf(request.topic)
     checkText('topic', topic)
     if (typeof key !== 'string' || key === '') refuse('key', 'a non-empty string', key)
-    if (key.includes(KEY_SEPARATOR)) refuse('key', 'one word, because a space separates the keys of a message', key)
     const count = limit('maxCount', maxCount)
     const before = request.before === undefined ? Infinity : offsetOf('before', request.before)
     const tags = tagsOf(request.tags)
@@ -378,7 +377,8 @@ export class MessageStore {
       topic,
       key,
       limit('maxCount', count + 1),
-      epochMs('begin', begin),
+      // Callers write -1 for a range without a beginning.
+      epochMs('begin', typeof begin === 'number' ? Math.max(0, begin) : begin),
       epochMs('end', end),
       before
     )

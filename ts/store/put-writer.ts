@@ -92,11 +92,11 @@ export class PutWriter {
   }
 
   #fields(start: number, topic: number, queueId: number, head: HeadFields, nowMs: number): void {
-    const { flag = 0, sysFlag = 0, reconsumeTimes = 0, preparedTransactionOffset, bornTimestamp } = head
+    const { flag, sysFlag = 0, reconsumeTimes = 0, preparedTransactionOffset, bornTimestamp } = head
     const view = this.#view
     view.setUint32(start + 4, topic, true)
     view.setInt32(start + 8, queueId, true)
-    view.setInt32(start + 12, int32('flag', flag), true)
+    view.setInt32(start + 12, int32('flag', flag ?? 0), true)
     view.setInt32(start + 16, int32('sysFlag', sysFlag), true)
     view.setInt32(start + 20, int32('reconsumeTimes', reconsumeTimes), true)
     const prepared =

@@ -120,6 +120,11 @@ meant('the queues of a topic', [
     refused(/never be consumed/)
   ],
   [
+    'write queues alone in a declaration',
+    () => admin.apply({ topics: { Declared: { writeQueueNums: 12 } } }).then(() => queuesOf('Declared')),
+    means([12, 12])
+  ],
+  [
     'the description of such a topic',
     async () => {
       await admin.apply({ topics: { Described: { readQueueNums: 2, writeQueueNums: 4 } } })
@@ -140,6 +145,7 @@ meant('the flags of a command', [
   ['a date with slashes', purge('01/02/2026'), refused(/must be a time/)],
   ['seconds', purge('1767225600'), refused(/must be a time/)],
   ['microseconds', purge('1767225600000000'), refused(/must be a time/)],
+  ['a date without its seconds', purge('202601311030'), refused(/must be a time/)],
   ['two filters', command('consume', '-t', 'Orders', '--tags', 'a', '--tags', 'b'), refused(/'a \|\| b'/)],
   ['two keys', command('send', '-t', 'Orders', '--keys', 'a', '--keys', 'b', 'x'), refused(/separate keys by spaces/)],
   ['an unset variable', command('send', '-t', 'Orders', '--ordering-key', '', 'x'), refused(/must not be blank/)],

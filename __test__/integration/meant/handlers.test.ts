@@ -135,6 +135,7 @@ const DECLINED = means('Error: declined')
 for (const [name, kind] of Object.entries(KINDS)) {
   meant(`the result of each kind of handler: ${name}`, [
     ['an Observable', () => outcomeOf(() => defer(decline), { kind }), DECLINED],
+    ['a list with an error', () => outcomeOf(() => [1, new Error('declined')], { kind }), DECLINED],
     ['a list of promises from an async function', () => outcomeOf(async () => [of(1), decline()], { kind }), DECLINED],
     [
       'a done callback',

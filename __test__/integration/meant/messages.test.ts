@@ -114,7 +114,7 @@ meant('the names in a message', [
   ],
   [
     'a column beside the field that it resembles',
-    async () => (await send({ key: 'a', keys: undefined })()).keys,
+    async () => (await send({ key: 'a', keys: null })()).keys,
     means(undefined)
   ]
 ])
@@ -205,6 +205,11 @@ meant('the arguments of a send', [
     refused(/new MessageQueue|messageQueue/)
   ],
   ['a time for shutdown()', () => producer.shutdown(5_000 as never), refused(/takes options such as \{ signal \}/)],
+  ...[0, { rows: 1 }].map((given): Row => [
+    `shutdown() as a listener that gets ${JSON.stringify(given)}`,
+    () => new Producer({ producerGroup: 'idle', namesrvAddr: '127.0.0.1:1' }).shutdown(given as never),
+    means(undefined)
+  ]),
   ['a timeout for flush()', () => producer.flush({ timeoutMs: 5 } as never), refused(/no option timeoutMs/)],
   ['a Map as the options of a producer', () => new Producer(new Map() as never), refused(/must be an object/)]
 ])
@@ -295,6 +300,8 @@ meant('a message as an object', [
     },
     means([['new', ...COPY]])
   ],
+  ['a misspelt field beside a spread', spread(() => ({ tag: 'new' })), refused(/did you mean tags/)],
+  ['a new value beside a spread', spread(() => ({ value: { id: 8 } })), refused(/did you mean body/)],
   ['a spread of a Message', () => stored({ ...made({ tags: 'a' }), body: 'y' }), refused(/clone\(\)/)],
   [
     'a comparison of received messages',

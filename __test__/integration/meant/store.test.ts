@@ -98,7 +98,6 @@ meant('get()', [
 
 meant('query()', [
   ['a number as the key', query({ key: 1 }), refused(/key must be a non-empty string/)],
-  ['the keys of a message as the key', query({ key: 'order-1 shop-2' }), refused(/a space separates the keys/)],
   ['keys', query({ keys: 'order-1' }), refused(/did you mean key\?/)],
   ['from', query({ from: new Date() }), refused(/did you mean begin/)],
   ['a bigint as before', query({ before: 1n }), means('A')]

@@ -76,7 +76,8 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
         path,
         wanted: present.size === 0 ? wanted : changeable,
         brokers: brokers as string[] | undefined,
-        check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists }),
+        check: (result, changed, exists) =>
+          checkChange(survey, path, name, { result, changed, exists, setsReadQueues: 'readQueueNums' in wanted }),
         create: (flat, on) => topics.create(name, settingsOf(flat), { brokers: on, signal, force: true }),
         update: async (flat, on) => {
           // Our broker removes a queue only if nobody writes to it.
@@ -126,6 +127,8 @@ interface TopicChange {
   readonly result: Fields
   readonly changed: readonly ChangedSetting[]
   readonly exists: boolean
+  /** Otherwise they follow the write queues. */
+  readonly setsReadQueues: boolean
 }
 
 /** What to say if more queues are written than read. */
@@ -140,11 +143,11 @@ async function checkChange(
   survey: Survey,
   path: Path,
   topic: string,
-  { result, changed, exists }: TopicChange
+  { result, changed, exists, setsReadQueues }: TopicChange
 ): Promise<void> {
   if (changed.some(({ name }) => name === 'liteExpirationMs')) check([...path, 'liteExpirationMs'], topic, result)
   const count = changed.find(({ name }) => name.endsWith('QueueNums'))
-  const unread = unreadQueues(result)
+  const unread = setsReadQueues ? unreadQueues(result) : undefined
   if (count !== undefined && unread !== undefined) throw mistake([...path, count.name], unread)
   const route = exists ? await unlessNotFound(survey.admin.topics.wholeRoute(topic, survey.where)) : undefined
   if (route?.logicalQueues !== undefined) throw mistake(path, 'it is a static topic, which a declaration cannot change')

@@ -290,7 +290,7 @@ export class MessageAdmin {
     options: AdminCallOptions = {}
   ): Promise<string> {
     const given = new Message(message)
-    const isKeyed = given.orderingKey !== undefined || message.liteTopic !== undefined
+    const isKeyed = given.orderingKey !== undefined || given.liteTopic !== undefined
     const created = isKeyed ? withoutPriorityField(given) : given
     checkSendTopic(created.topic)
     if (created.body.length === 0) throw new InvalidArgumentError('the message body is empty')

@@ -8,6 +8,7 @@ import type { OptionsInput, OptionsOf } from '../../options.js'
 import { MAX_TIMER_MS, bool, custom, int, timeMs, oneOf, optionalFunction, readOptions, str } from '../../options.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { pathOf } from '../../paths.js'
 import { type TimeLike, epochMs, parseTime } from '../../time.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
 import type { StandardSchema } from '../../message/schema.js'
@@ -206,7 +207,9 @@ const OWN_OPTIONS = {
    * With `'BROADCASTING'`, offsets are stored in `<clientId>/<consumerGroup>/offsets.json` under this directory.
    * @default `.rocketmq_offsets` in the home directory, or without one in the working directory
    */
-  localOffsetStoreDir: str(join(homeDirectory(), '.rocketmq_offsets')),
+  localOffsetStoreDir: custom<string, string | URL>(join(homeDirectory(), '.rocketmq_offsets'), (key, given) =>
+    str('').parse(key, pathOf(key, given))
+  ),
   /**
    * How long `shutdown()` waits for running listener calls, in milliseconds. An unordered member waits as long before
    * it hands a queue to another member, but at least 250 ms. Java's default is 0.

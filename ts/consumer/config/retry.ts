@@ -2,6 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { ConfigError, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { isRecord } from '../../realm.js'
 import { retriesUsed } from './attempts.js'
 import { catchRejection, checkSynchronous } from './synchronous.js'
 
@@ -42,7 +43,7 @@ export interface RetryOptions {
 
 /** @throws ConfigError if the option is malformed */
 export function parseRetry(key: string, given: RetryOptions): RetryOptions {
-  if (typeof given !== 'object' || given === null) {
+  if (!isRecord(given)) {
     throw new ConfigError(
       `option ${key} must be an object such as { attempts: 5, backoff: 10000 }, not ${quoted(given)}`
     )

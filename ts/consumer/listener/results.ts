@@ -43,7 +43,8 @@ export function statusReader(
       if (statuses.includes(result)) return result
       if (ORDERLY_STATUSES.includes(result) && hasJavaListener?.(message) === true) throw lacksOrder(result)
     }
-    if (isError(result)) throw result
+    const error = Array.isArray(result) ? result.find(isError) : result
+    if (isError(error)) throw error
     checkHasRun(result)
     // A listener for several messages may return a status for each.
     if (Array.isArray(result) && result.includes(statuses[1])) return statuses[1]

@@ -85,7 +85,7 @@ export class ConsumeConcurrentlyContext extends ListenerContext {
 
 /**
  * Processes messages. Returning or resolving acknowledges them; throwing or rejecting retries them later. A returned
- * Observable or list of promises is awaited. An `Error`, `false`, a misspelt status, a function or a generator is a
+ * Observable or list of promises is awaited. An `Error`, a misspelt status, a function or a generator is a
  * failure. Other values are ignored, unless `strictListenerResult` is set. Up to `consumeThreadMax` calls run
  * concurrently, each with up to `consumeMessageBatchMaxSize` messages of one queue.
  */
