@@ -50,7 +50,7 @@ pub const SYSTEM_TOPIC_PREFIX: &str = "rmq_sys_";
 pub const CID_RMQ_SYS_PREFIX: &str = "CID_RMQ_SYS_";
 
 /// Apache's hint at the end of many error remarks (`common/help/FAQUrl.java#suggestTodo`).
-pub const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
+pub const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/faq/ for further details.";
 
 /// Bytes of a lite topic's name.
 pub const LITE_TOPIC_MAX_LENGTH: usize = 64;

@@ -38,7 +38,7 @@ const TELL_WHEN_KNOWN: &str = "tellWhenKnown";
 /// An extension field of 106, with which a client asks for the masters that have left.
 const WITH_DEPARTURES: &str = "withDepartures";
 /// Apache's hint after the remark of an unknown topic (`common/help/FAQUrl.java`).
-const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
+const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/faq/ for further details.";
 /// Their responses take too long for an event loop, which the name server may share with a broker.
 const TOPIC_LISTS: [i32; 2] = [request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, request_code::GET_TOPICS_BY_CLUSTER];
 

@@ -177,7 +177,7 @@ fn the_route_of_a_registered_topic_is_found_in_both_encodings() {
     }
     let unknown = client.route("None");
     assert_eq!(unknown.code, response_code::TOPIC_NOT_EXIST);
-    let remark = "No topic route info in name server for the topic: None\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ \
+    let remark = "No topic route info in name server for the topic: None\nSee https://rocketmq.apache.org/docs/faq/ \
                   for further details.";
     assert_eq!(unknown.remark, remark);
 }
