@@ -5,7 +5,7 @@ import { Admin, MessageQueue, NotSupportedError } from '../../../ts/index.js'
 import { ACCESS_DENIED, OUTAGE, allowInFile } from '../../support/background-errors.js'
 import { itManagesAccess } from '../../support/checks/access-commands.js'
 import { Cli, cli } from '../../support/cli.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TestConsumer, numbered, sendTexts, startAdmin, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
@@ -101,11 +101,8 @@ describe('an Apache 5.5 cluster', () => {
 
     it('names the action that is missing', async () => {
       const topic = await createTopic(direct, 'AppAdvice')
-      await using producer = await startProducer(direct, { ...PATIENT, credentials: APP })
-      await assert.rejects(
-        producer.maxOffset(new MessageQueue(topic, 'broker-apache', 0)),
-        /action Get on Topic:AppAdvice/
-      )
+      await using ofApp = await startAdmin(direct, { ...PATIENT, credentials: APP })
+      await assert.rejects(ofApp.topics.config(topic, 'broker-apache'), /action Get on Topic:AppAdvice/)
     })
 
     it('has the user and its policies on the slave too', async () => {
