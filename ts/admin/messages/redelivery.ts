@@ -209,13 +209,14 @@ export class GroupRedelivery {
       encodeProperty(MessageConst.RETRY_TOPIC, origin),
       options
     )
-    const stored = await findMessage(requests.instance, retryTopic, offsetMsgId, options.signal).catch(
-      (error: unknown) => {
-        // The retry topic is new, or the lookup is not permitted. The copy is stored either way, and must not be sent again.
+    const findIn = (topic: string): Promise<MessageExt | undefined> =>
+      findMessage(requests.instance, topic, offsetMsgId, options.signal).catch((error: unknown) => {
+        // The topic is new, or the lookup is not permitted. The copy is stored either way, and must not be sent again.
         if (error instanceof RouteError || error instanceof BrokerError) return undefined
         throw error
-      }
-    )
+      })
+    // Apache's 5.5.1 shows a message only under the topic that it is stored in (`QueryMessageProcessor.java`).
+    const stored = (await findIn(retryTopic)) ?? (await findIn(deadLetterTopicOf(this.group)))
     if (stored?.topic !== deadLetterTopicOf(this.group)) return { msgId }
     this.#holdsLocks = true
     return { msgId, diverted: stored }
