@@ -188,7 +188,7 @@ describe('a send over HTTP', () => {
     })
 
     it('says which messages have failed', async () => {
-      const { status, body } = await send('Partial/batches', lines({ body: 'a' }, { body: 'b', delayMs: 1e12 }))
+      const { status, body } = await send('Partial/batches', lines({ body: 'a' }, { body: 'b', delayMs: 1e11 }))
       assert.deepEqual([status, body.stored, body.failed, body.results[1].code], [207, 1, 1, 'invalid-request'])
     })
 
