@@ -53,8 +53,7 @@ async function connect<S extends Servers>(server: S) {
   const restoreArguments = (from: string, ...flags: string[]) => [
     'restore',
     from,
-    '--topic',
-    topic,
+    ...(flags.includes('--topic') ? [] : ['--topic', topic]),
     '-n',
     server.nameServerAddress,
     ...flags
