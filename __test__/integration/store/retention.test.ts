@@ -435,7 +435,10 @@ describe('a purge', () => {
     await assert.rejects(admin.topics.purge('SCHEDULE_TOPIC_XXXX', { before: 1 }), /system topic/)
     await assert.rejects(admin.topics.purge('Nowhere', { before: 1 }), { code: 'RMQ_ROUTE' })
     await assert.rejects(admin.topics.purge('Orders', {} as never), /needs the option before/)
-    await assert.rejects(admin.topics.purge('Orders', { before: 1, dryrun: true } as never), /no option dryrun; did you mean dryRun/)
+    await assert.rejects(
+      admin.topics.purge('Orders', { before: 1, dryrun: true } as never),
+      /no option dryrun; did you mean dryRun/
+    )
     for (const before of [null, true, '', []]) {
       await assert.rejects(admin.topics.purge('Orders', { before } as never), /before must be a Date/)
       await assert.rejects(admin.messages.discardDeadLetters('billing', { before } as never), /before must be a Date/)
