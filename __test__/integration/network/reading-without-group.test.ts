@@ -99,7 +99,7 @@ describe('admin.messages.read()', () => {
     await using server = await startServer()
     await fill(server)
     await using admin = await startAdmin(server)
-    const { mock } = t.mock.method(admin.offsets, 'max')
+    const { mock } = t.mock.method(Object.getPrototypeOf(admin.offsets), 'max')
     for (const call of [0, 2]) mock.mockImplementationOnce(() => Promise.reject(new RouteError('no master')), call)
     await assert.rejects(admin.messages.read(topic).next(), /no master/)
     const read = []
