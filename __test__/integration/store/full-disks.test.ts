@@ -58,11 +58,11 @@ async function assertHasExactly(server: NativeServer, bodies: readonly string[])
 }
 
 for (const fileSystem of ['btrfs', 'xfs', 'ext4'] as const) {
-  describe(`a full disk with ${fileSystem}`, () => {
+  describe(`a full disk with ${fileSystem}`, { skip: process.env.WITHOUT_LOOP_DISKS === '1' }, () => {
     for (const flushDiskType of ['ASYNC_FLUSH', 'SYNC_FLUSH']) {
-      it(`refuses sends until there is space, and loses no acknowledged one, with ${flushDiskType}`, async test => {
+      it(`refuses sends until there is space, and loses no acknowledged one, with ${flushDiskType}`, async () => {
         const mounted = await LoopDisk.mount(fileSystem)
-        if (typeof mounted === 'string') return test.skip(mounted)
+        if (typeof mounted === 'string') assert.fail(`${mounted}; run it as root on Linux, or set WITHOUT_LOOP_DISKS=1`)
         await using disk = mounted
         const options: NativeServerOptions = {
           wrapper: disk.enter,
